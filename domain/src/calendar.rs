@@ -41,7 +41,7 @@ pub struct Calendar {
     pub days: BTreeMap<String, String>,
     /// The built-in days that do not count, in order.
     #[prost(string, repeated, tag = "4")]
-    pub removed: Vec<String>,
+    pub removed_built_in_days: Vec<String>,
     /// A deleted calendar keeps an empty row with its version, so that an older copy cannot bring it back.
     #[prost(bool, tag = "5")]
     pub is_deleted: bool,
@@ -167,7 +167,7 @@ pub fn change_counts_by_namespace(rows: &dyn Read) -> Result<BTreeMap<String, u6
 }
 
 fn apply_update(mut calendar: Calendar, update: Update) -> Calendar {
-    let mut removed: BTreeSet<String> = std::mem::take(&mut calendar.removed).into_iter().collect();
+    let mut removed: BTreeSet<String> = std::mem::take(&mut calendar.removed_built_in_days).into_iter().collect();
     let built_in: BTreeSet<String> = update.built_in.into_iter().collect();
     for (date, name) in update.add {
         removed.remove(&date);
@@ -183,11 +183,11 @@ fn apply_update(mut calendar: Calendar, update: Update) -> Calendar {
             removed.insert(date);
         }
     }
-    Calendar { removed: removed.into_iter().collect(), ..calendar }
+    Calendar { removed_built_in_days: removed.into_iter().collect(), ..calendar }
 }
 
 fn check_size(field: &str, calendar: Calendar) -> Result<Calendar, Refusal> {
-    match (calendar.days.len() + calendar.removed.len(), calendar.encoded_len()) {
+    match (calendar.days.len() + calendar.removed_built_in_days.len(), calendar.encoded_len()) {
         (..=DAYS_MAX, ..=BYTES_MAX) => Ok(calendar),
         (days, bytes) => Err(Refusal::invalid(
             field,

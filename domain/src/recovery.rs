@@ -74,9 +74,11 @@ impl Business for Recovery {
         if at > last_backup_time(cx)?.map_or(0, Timestamp::as_millis) {
             cx.put(&[keys::LAST_BACKUP], &LastBackup { at })?;
         }
-        if let Some(LostRedemption { shop, operator: by }) = command.lost_redemption.filter(|_| cx.has_level_4()) {
+        if let Some(LostRedemption { shop, operator: by }) =
+            command.lost_redemption.filter(|_| cx.has_feature_level_4())
+        {
             gift::record_lost_redemption(cx, &command.gift_id, shop, by)?;
-        } else if command.is_gift_key_lost && cx.has_level_4() {
+        } else if command.is_gift_key_lost && cx.has_feature_level_4() {
             gift::mark_gift_key_lost(cx, &command.gift_id, command.restored_at)?;
         } else if !command.gift_id.is_empty() {
             gift::mark_possibly_sent(cx, &command.gift_id, command.restored_at, command.pre_restore_secrets)?;

@@ -78,7 +78,7 @@ impl ShopCallAllowance {
         caller: Option<&ShopKey>,
         idempotency_row_key: impl FnOnce(&[u8]) -> Vec<u8>,
     ) -> Result<Self, DomainError> {
-        let Some(caller) = caller.filter(|_| cx.has_level_4()) else {
+        let Some(caller) = caller.filter(|_| cx.has_feature_level_4()) else {
             return Ok(ShopCallAllowance { row_key: None, calls: CallCounts::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };

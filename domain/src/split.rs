@@ -15,7 +15,7 @@ use crate::users::Erasure;
 use crate::wallet::Wallet;
 
 /// Divides all rows of a partition among its children.
-pub fn partition(parent: &dyn Read, children: &mut dyn ChildPartitions) -> Result<(), StoreError> {
+pub fn divide_rows(parent: &dyn Read, children: &mut dyn ChildPartitions) -> Result<(), StoreError> {
     scheduler::split::divide_partition(parent, children, split_table)
 }
 
@@ -197,7 +197,7 @@ mod tests {
 
     fn divide(parent: &MemoryStore) -> Result<Stores, StoreError> {
         let mut children = Stores::default();
-        partition(parent, &mut children).map(|()| children)
+        divide_rows(parent, &mut children).map(|()| children)
     }
 
     /// Returns the rows that only one child gets, by child.

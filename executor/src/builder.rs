@@ -222,7 +222,7 @@ impl Builder {
             topics,
             client: self.client,
             handlers: self.handlers,
-            never_alone: self.run_alone_exempt_topics,
+            run_alone_exempt_topics: self.run_alone_exempt_topics,
             renews_to_max_run_time: self.renews_to_max_run_time,
             drain_timeout: self.drain_timeout,
             observers: self.observers,

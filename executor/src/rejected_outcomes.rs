@@ -5,7 +5,7 @@
 use proto::v1::{OutcomeResult, OutcomeResults, OutcomeVerdict, WorkResponse, work_response};
 
 /// Converts the error of a stream to verdicts on the outcomes that it names. Returns `None` if it names none.
-pub(crate) fn verdicts_from_error(error: &client::Error) -> Option<WorkResponse> {
+pub(crate) fn outcome_rejections_from_error(error: &client::Error) -> Option<WorkResponse> {
     let refusal = error.refusal()?;
     let mut sequences: Vec<u64> = refusal.fields.iter().filter_map(|field| sequence_in(&field.field)).collect();
     sequences.dedup();

@@ -6,7 +6,7 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use tokio::task::JoinHandle;
 
 use crate::executors::SharedOracle;
-use crate::report::grouped;
+use crate::report::format_with_commas;
 
 /// The progress display of a run.
 #[derive(Clone, Debug, Default)]
@@ -67,9 +67,9 @@ fn describe(oracle: &SharedOracle) -> String {
     let lateness = lateness.percentiles();
     format!(
         "pending {}  fired {}  completed {}  lateness p50 {:.1} p99 {:.1} max {:.1} ms",
-        grouped(acknowledged.saturating_sub(fired + oracle.cancels().0)),
-        grouped(fired),
-        grouped(completed),
+        format_with_commas(acknowledged.saturating_sub(fired + oracle.cancels().0)),
+        format_with_commas(fired),
+        format_with_commas(completed),
         lateness.p50,
         lateness.p99,
         lateness.max

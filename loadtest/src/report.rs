@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-pub use input::number::grouped;
+pub use input::number::format_with_commas;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -123,19 +123,19 @@ impl Report {
         let mut rows: Vec<(String, String)> = vec![
             ("scenario".into(), self.scenario.clone()),
             ("nodes / partitions".into(), format!("{} / {}", self.nodes, self.partitions)),
-            ("attempted".into(), grouped(self.count)),
-            ("succeeded".into(), grouped(self.ok)),
+            ("attempted".into(), format_with_commas(self.count)),
+            ("succeeded".into(), format_with_commas(self.ok)),
         ];
         for (reason, count) in &self.errors {
-            rows.push((format!("failed: {reason}"), grouped(*count)));
+            rows.push((format!("failed: {reason}"), format_with_commas(*count)));
         }
-        rows.push(("lost".into(), grouped(self.lost)));
-        rows.push(("completed twice".into(), grouped(self.duplicates)));
-        rows.push(("fired early".into(), grouped(self.early)));
+        rows.push(("lost".into(), format_with_commas(self.lost)));
+        rows.push(("completed twice".into(), format_with_commas(self.duplicates)));
+        rows.push(("fired early".into(), format_with_commas(self.early)));
         if self.contradicted > 0 {
-            rows.push(("cancelled and fired".into(), grouped(self.contradicted)));
+            rows.push(("cancelled and fired".into(), format_with_commas(self.contradicted)));
         }
-        rows.push(("redelivered (allowed)".into(), grouped(self.redelivered)));
+        rows.push(("redelivered (allowed)".into(), format_with_commas(self.redelivered)));
         if self.throughput_per_s > 0.0 {
             rows.push(("throughput per second".into(), format!("{:.0}", self.throughput_per_s)));
         }
@@ -225,7 +225,7 @@ fn label_from_words(field: &str) -> String {
 fn shown(value: &Value) -> String {
     match value {
         Value::Number(number) => match (number.as_u64(), number.as_f64()) {
-            (Some(whole), _) => grouped(whole),
+            (Some(whole), _) => format_with_commas(whole),
             (None, Some(float)) => format!("{float:.3}"),
             _ => number.to_string(),
         },
@@ -305,8 +305,8 @@ mod tests {
 
     #[test]
     fn thousands_are_grouped() {
-        assert_eq!(grouped(0), "0");
-        assert_eq!(grouped(999), "999");
-        assert_eq!(grouped(1_234_567), "1,234,567");
+        assert_eq!(format_with_commas(0), "0");
+        assert_eq!(format_with_commas(999), "999");
+        assert_eq!(format_with_commas(1_234_567), "1,234,567");
     }
 }

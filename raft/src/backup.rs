@@ -39,7 +39,7 @@ impl<M: StateMachine> Group<M> {
 
 /// Verifies every block of a copied checkpoint and opens it read-only.
 pub fn verify_and_open(dir: &Path) -> Result<Store, StoreError> {
-    crate::verify::tables::check(dir).map_err(StoreError)?;
+    crate::verify::tables::verify_checksums(dir).map_err(StoreError)?;
     Store::open_for_reading(dir)
 }
 

@@ -80,7 +80,7 @@ pub const MOVE_STEPS: [&str; 8] = [
 ];
 
 /// The crash point for a step of a replica's move. Unlike [`point`], it also supports `wait`.
-pub(crate) async fn move_step(name: &'static str) {
+pub(crate) async fn point_during_move(name: &'static str) {
     point(name);
     if is_armed(name) {
         eprintln!("crash point {name} reached");

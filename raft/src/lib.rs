@@ -107,5 +107,5 @@ pub use node::{CallHandler, CheckpointConfig, Config, Node, Timing, scrub};
 pub use raft_tuning::fitness;
 pub use replica::copies::CopyStatus;
 pub use status::{GroupStatus, Health, Leadership, ReplicaStatus};
-pub use store::{Batch, CompactionFilter, InMemory, ReadRows, Snapshot, Store, StoreConfig};
+pub use store::{Batch, CompactionFilter, InMemoryRows, ReadRows, Snapshot, Store, StoreConfig};
 pub use types::{Leader, Member};

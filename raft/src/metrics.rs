@@ -8,11 +8,11 @@ use crate::store::CompactionBacklog;
 
 const IS_LEADER: &str = "bosingak_raft_is_leader";
 const TERM: &str = "bosingak_raft_term";
-const LAST: &str = "bosingak_raft_last_index";
-const COMMITTED: &str = "bosingak_raft_committed_index";
-const APPLIED: &str = "bosingak_raft_applied_index";
-const CHECKPOINT: &str = "bosingak_raft_checkpoint_index";
-const PURGED: &str = "bosingak_raft_purged_index";
+const LAST_INDEX: &str = "bosingak_raft_last_index";
+const COMMITTED_INDEX: &str = "bosingak_raft_committed_index";
+const APPLIED_INDEX: &str = "bosingak_raft_applied_index";
+const CHECKPOINT_INDEX: &str = "bosingak_raft_checkpoint_index";
+const PURGED_INDEX: &str = "bosingak_raft_purged_index";
 const PROPOSALS: &str = "bosingak_raft_proposals_total";
 const READS: &str = "bosingak_raft_read_barriers_total";
 const APPLIED_TOTAL: &str = "bosingak_raft_applied_entries_total";
@@ -35,11 +35,11 @@ pub fn describe() {
     crate::log::metrics::describe();
     describe_gauge!(IS_LEADER, "1 if this node leads and a majority has recently confirmed it. Labels: partition.");
     describe_gauge!(TERM, "Newest Raft term that this node has seen. Labels: partition.");
-    describe_gauge!(LAST, "Index of the last entry in this node's log. Labels: partition.");
-    describe_gauge!(COMMITTED, "Index of the last entry known to be committed. Labels: partition.");
-    describe_gauge!(APPLIED, "Index of the last entry that this node has applied. Labels: partition.");
-    describe_gauge!(CHECKPOINT, "Index of the last entry in the newest durable checkpoint. Labels: partition.");
-    describe_gauge!(PURGED, "Index of the last entry purged from the log. Labels: partition.");
+    describe_gauge!(LAST_INDEX, "Index of the last entry in this node's log. Labels: partition.");
+    describe_gauge!(COMMITTED_INDEX, "Index of the last entry known to be committed. Labels: partition.");
+    describe_gauge!(APPLIED_INDEX, "Index of the last entry that this node has applied. Labels: partition.");
+    describe_gauge!(CHECKPOINT_INDEX, "Index of the last entry in the newest durable checkpoint. Labels: partition.");
+    describe_gauge!(PURGED_INDEX, "Index of the last entry purged from the log. Labels: partition.");
     describe_counter!(PROPOSALS, "Proposals by outcome: applied, refused or unknown. Labels: partition, outcome.");
     describe_counter!(READS, "Read barriers (ok or failed); many reads share one. Labels: partition, outcome.");
     describe_counter!(APPLIED_TOTAL, "Applied log entries. Labels: partition.");
@@ -87,20 +87,20 @@ impl ApplyMetrics {
 }
 
 pub(crate) fn record_checkpoint(partition: u32, index: u64, took: Duration) {
-    gauge!(CHECKPOINT, &partition_label(partition)).set(index as f64);
+    gauge!(CHECKPOINT_INDEX, &partition_label(partition)).set(index as f64);
     histogram!(CHECKPOINT_SECONDS, &partition_label(partition)).record(took.as_secs_f64());
 }
 
-pub(crate) fn snapshot_installed(partition: u32) {
+pub(crate) fn count_snapshot_installed(partition: u32) {
     counter!(SNAPSHOTS, &labels(partition, "event", "installed")).increment(1);
 }
 
-pub(crate) fn snapshot_sent(partition: u32, bytes: u64) {
+pub(crate) fn count_snapshot_sent(partition: u32, bytes: u64) {
     counter!(SNAPSHOTS, &labels(partition, "event", "sent")).increment(1);
     counter!(SNAPSHOT_BYTES, &partition_label(partition)).increment(bytes);
 }
 
-pub(crate) fn snapshot_failed(partition: u32) {
+pub(crate) fn count_snapshot_failed(partition: u32) {
     counter!(SNAPSHOTS, &labels(partition, "event", "failed")).increment(1);
 }
 
@@ -122,13 +122,13 @@ pub(crate) fn set_halted(partition: u32) {
 }
 
 /// Resets the lag of a follower that has left a group that this node leads.
-pub(crate) fn follower_removed(partition: u32, node: u64) {
+pub(crate) fn reset_follower_lag(partition: u32, node: u64) {
     let labels = [("partition", partition.to_string()), ("peer", node.to_string())];
     gauge!(LAG, &labels).set(0.0);
 }
 
 /// Resets the gauges that are only set while a replica runs.
-pub(crate) fn replica_deleted(partition: u32) {
+pub(crate) fn reset_replica_gauges(partition: u32) {
     gauge!(SNAPSHOT_AGE, &partition_label(partition)).set(0.0);
 }
 
@@ -150,11 +150,11 @@ pub(crate) fn set_group_gauges(status: &crate::status::GroupStatus) {
     let labels = partition_label(status.partition);
     gauge!(IS_LEADER, &labels).set(if status.leadership.we_lead && status.has_live_leader { 1.0 } else { 0.0 });
     gauge!(TERM, &labels).set(status.leadership.term as f64);
-    gauge!(LAST, &labels).set(status.last_index as f64);
-    gauge!(COMMITTED, &labels).set(status.committed_index as f64);
-    gauge!(APPLIED, &labels).set(status.applied_index as f64);
-    gauge!(CHECKPOINT, &labels).set(status.checkpoint_index as f64);
-    gauge!(PURGED, &labels).set(status.purged_index as f64);
+    gauge!(LAST_INDEX, &labels).set(status.last_index as f64);
+    gauge!(COMMITTED_INDEX, &labels).set(status.committed_index as f64);
+    gauge!(APPLIED_INDEX, &labels).set(status.applied_index as f64);
+    gauge!(CHECKPOINT_INDEX, &labels).set(status.checkpoint_index as f64);
+    gauge!(PURGED_INDEX, &labels).set(status.purged_index as f64);
     gauge!(HALTED, &labels).set(if matches!(status.health, crate::status::Health::Halted(_)) { 1.0 } else { 0.0 });
     if let Some(age) = status.checkpoint_age {
         gauge!(SNAPSHOT_AGE, &labels).set(age.as_secs_f64());

@@ -43,7 +43,7 @@ impl Ticker {
     }
 
     /// Runs `start`. The openraft tasks that it spawns follow this schedule.
-    pub(crate) fn within<T>(self, start: impl FnOnce() -> T) -> T {
+    pub(crate) fn run_with_tick_schedule<T>(self, start: impl FnOnce() -> T) -> T {
         TICKER.sync_scope(self, start)
     }
 
@@ -63,8 +63,8 @@ impl Ticker {
     }
 }
 
-/// The tokio runtime, except that in tasks started [within](Ticker::within) a ticker, `sleep_until` wakes at a tick.
-/// Only openraft's ticks use it for more than a very short sleep.
+/// The tokio runtime, except that in tasks started [within](Ticker::run_with_tick_schedule) a ticker, `sleep_until`
+/// wakes at a tick. Only openraft's ticks use it for more than a very short sleep.
 #[derive(Debug)]
 pub struct TickingRuntime(TokioRuntime);
 
@@ -174,7 +174,8 @@ mod tests {
             TickingRuntime::sleep_until(start + ms * MS).await;
             TokioInstant::now() - start
         };
-        let (a, b) = ticker.within(|| (TickingRuntime::spawn(sleep(101)), TickingRuntime::spawn(sleep(102))));
+        let (a, b) =
+            ticker.run_with_tick_schedule(|| (TickingRuntime::spawn(sleep(101)), TickingRuntime::spawn(sleep(102))));
         let a = a.await.expect("runs");
         let b = b.await.expect("runs");
         // If a tick lies between the two deadlines, the tasks wake one tick apart.

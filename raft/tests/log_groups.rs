@@ -8,39 +8,39 @@ use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use raft::log::{FileIo, Log, LogConfig, SlowSync};
 
-/// Fails if `EntryLocations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.gid`.
+/// Fails if `EntryLocations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.group_id`.
 #[tokio::test]
 async fn interleaved_groups_stay_apart() {
     let dir = tempfile::tempdir().expect("a directory");
     let log = open(dir.path());
-    let writers = (0..20u32).map(|gid| {
-        let mut group = log.group(gid);
+    let writers = (0..20u32).map(|group_id| {
+        let mut group = log.group(group_id);
         async move {
             for index in 1..=30 {
-                fill(&mut group, 1, index..index + 1, 100 + gid as usize).await;
+                fill(&mut group, 1, index..index + 1, 100 + group_id as usize).await;
             }
-            group.save_vote(&vote(u64::from(gid))).await.expect("saves");
+            group.save_vote(&vote(u64::from(group_id))).await.expect("saves");
             group.truncate_after(Some(log_id(1, 20))).await.expect("truncates");
             fill(&mut group, 2, 21..25, 50).await;
-            group.purge(log_id(1, u64::from(gid))).await.expect("purges");
+            group.purge(log_id(1, u64::from(group_id))).await.expect("purges");
             group.save_committed(Some(log_id(2, 22))).await.expect("saves");
             group.flush().await.expect("flushes");
         }
     });
     futures::future::join_all(writers).await;
     let check = async |log: &Log| {
-        for gid in 0..20u32 {
-            let mut group = log.group(gid);
-            let first = u64::from(gid) + 1;
+        for group_id in 0..20u32 {
+            let mut group = log.group(group_id);
+            let first = u64::from(group_id) + 1;
             let expected = (first..25).map(|i| match i {
-                21.. => (i, payload(gid, 2, i, 50).into()),
-                _ => (i, payload(gid, 1, i, 100 + gid as usize).into()),
+                21.. => (i, payload(group_id, 2, i, 50).into()),
+                _ => (i, payload(group_id, 1, i, 100 + group_id as usize).into()),
             });
-            assert_eq!(contents(&group).await, expected.collect::<Vec<_>>(), "group {gid}");
-            assert_eq!(group.read_vote().await.expect("reads"), Some(vote(u64::from(gid))));
+            assert_eq!(contents(&group).await, expected.collect::<Vec<_>>(), "group {group_id}");
+            assert_eq!(group.read_vote().await.expect("reads"), Some(vote(u64::from(group_id))));
             assert_eq!(group.read_committed().await.expect("reads"), Some(log_id(2, 22)));
             let state = group.get_log_state().await.expect("reads");
-            assert_eq!(state.last_purged_log_id.map(|id| id.index), Some(u64::from(gid)));
+            assert_eq!(state.last_purged_log_id.map(|id| id.index), Some(u64::from(group_id)));
             assert_eq!(state.last_log_id, Some(log_id(2, 24)));
         }
         assert_eq!(log.group_ids(), (0..20).collect::<Vec<_>>());
@@ -56,7 +56,7 @@ async fn requests_queued_during_a_sync_share_the_next_one() {
     let dir = tempfile::tempdir().expect("a directory");
     let io = Faulty::new();
     let log = Log::open(dir.path(), small(), Box::new(io.clone())).expect("opens");
-    let mut groups: Vec<_> = (1..=8).map(|gid| log.group(gid)).collect();
+    let mut groups: Vec<_> = (1..=8).map(|group_id| log.group(group_id)).collect();
     fill(&mut groups[0], 1, 1..2, 10).await;
     let gate = io.close_gate();
     let before = io.faults.syncs.load(Ordering::SeqCst);
@@ -164,7 +164,7 @@ async fn memory_stays_near_its_budget() {
     let cached = log.stats().cached_bytes;
     assert!((10_000..=41_000).contains(&cached), "{cached} bytes; the second group never commits");
     for group in [one, two] {
-        let expected: Vec<_> = (1..=40).map(|i| (i, payload(group.gid(), 1, i, 1000).into())).collect();
+        let expected: Vec<_> = (1..=40).map(|i| (i, payload(group.group_id(), 1, i, 1000).into())).collect();
         assert_eq!(contents(&group).await, expected);
     }
 }

@@ -26,20 +26,20 @@ async fn write_until_killed(dir: PathBuf) {
         std::io::stdout().write_all(what.as_bytes()).expect("the parent reads");
         std::io::stdout().flush().expect("the parent reads");
     };
-    let writers = (0..GROUPS).map(|gid| {
-        let mut group = log.group(gid);
+    let writers = (0..GROUPS).map(|group_id| {
+        let mut group = log.group(group_id);
         tokio::spawn(async move {
             let mut state = group.get_log_state().await.expect("reads");
             let term = group.read_vote().await.expect("reads").map_or(1, |vote| vote.leader_id.term + 1);
             group.save_vote(&vote(term)).await.expect("saves");
-            tell(format!("vote {gid} {term}\n"));
+            tell(format!("vote {group_id} {term}\n"));
             loop {
                 let next = state.last_log_id.map_or(1, |id| id.index + 1);
                 let count = 1 + next % 3;
-                fill(&mut group, term, next..next + count, 100 + 700 * (gid as usize)).await;
-                tell(format!("entry {gid} {term} {next} {count}\n"));
+                fill(&mut group, term, next..next + count, 100 + 700 * (group_id as usize)).await;
+                tell(format!("entry {group_id} {term} {next} {count}\n"));
                 // The first group keeps its small entries for long. The others purge soon.
-                let keep = if gid == 0 { 400 } else { 20 };
+                let keep = if group_id == 0 { 400 } else { 20 };
                 if next % 7 == 0 && next > keep {
                     group.purge(log_id(term, next - keep)).await.expect("purges");
                     group.check_invariants();
@@ -67,7 +67,8 @@ async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
         return write_until_killed(dir.into()).await;
     }
     let dir = tempfile::tempdir().expect("a directory");
-    let mut told: BTreeMap<u32, Acknowledged> = (0..GROUPS).map(|gid| (gid, Acknowledged::default())).collect();
+    let mut told: BTreeMap<u32, Acknowledged> =
+        (0..GROUPS).map(|group_id| (group_id, Acknowledged::default())).collect();
     for round in 0..ROUNDS {
         let mut child = Command::new(std::env::current_exe().expect("this program"))
             .args(["--exact", "log_kill::killed_at_any_moment_nothing_acknowledged_is_lost"])
@@ -95,19 +96,19 @@ async fn killed_at_any_moment_nothing_acknowledged_is_lost() {
         child.wait().expect("ends");
 
         let log = Log::open(dir.path(), config(), Box::new(FileIo)).expect("opens after a kill");
-        for (gid, told) in &told {
-            let mut group = log.group(*gid);
+        for (group_id, told) in &told {
+            let mut group = log.group(*group_id);
             let term = group.read_vote().await.expect("reads").map_or(0, |vote| vote.leader_id.term);
-            assert!(term >= told.term, "round {round}, group {gid}: vote {term}, acknowledged {}", told.term);
+            assert!(term >= told.term, "round {round}, group {group_id}: vote {term}, acknowledged {}", told.term);
             let state = group.get_log_state().await.expect("reads");
             let purged = state.last_purged_log_id.map_or(0, |id| id.index);
             let contents: BTreeMap<u64, _> = contents(&group).await.into_iter().collect();
             for (index, term) in told.entries.range(purged + 1..) {
-                let expected = payload(*gid, *term, *index, 100 + 700 * (*gid as usize));
+                let expected = payload(*group_id, *term, *index, 100 + 700 * (*group_id as usize));
                 assert_eq!(
                     contents.get(index).map(|p| &p[..]),
                     Some(&expected[..]),
-                    "round {round}, group {gid}, entry {index}"
+                    "round {round}, group {group_id}, entry {index}"
                 );
             }
         }
@@ -122,9 +123,9 @@ fn acknowledge(told: &mut BTreeMap<u32, Acknowledged>, line: &str) -> bool {
     let kind = words.next();
     let numbers: Vec<u64> = words.map_while(|w| w.parse().ok()).collect();
     match (kind, &numbers[..]) {
-        (Some("vote"), [gid, term]) => told.get_mut(&(*gid as u32)).expect("a group").term = *term,
-        (Some("entry"), [gid, term, first, count]) => {
-            let told = told.get_mut(&(*gid as u32)).expect("a group");
+        (Some("vote"), [group_id, term]) => told.get_mut(&(*group_id as u32)).expect("a group").term = *term,
+        (Some("entry"), [group_id, term, first, count]) => {
+            let told = told.get_mut(&(*group_id as u32)).expect("a group");
             told.entries.extend((*first..first + count).map(|index| (index, *term)));
         }
         _ => return false,

@@ -180,8 +180,8 @@ struct Known {
 
 const GROUPS: u32 = 3;
 
-fn size(gid: u32) -> usize {
-    [1500, 200, 4000][gid as usize]
+fn size(group_id: u32) -> usize {
+    [1500, 200, 4000][group_id as usize]
 }
 
 fn config() -> LogConfig {
@@ -190,8 +190,8 @@ fn config() -> LogConfig {
 
 /// Purges every group completely, so that segments become free while purges are still queued.
 async fn purge_all(log: &Log, known: &mut [Known]) -> io::Result<()> {
-    for (gid, known) in (0..).zip(known) {
-        let mut group = log.group(gid);
+    for (group_id, known) in (0..).zip(known) {
+        let mut group = log.group(group_id);
         if let Some(last) = group.get_log_state().await?.last_log_id {
             known.purged = known.purged.max(last.index);
             group.purge(last).await?;
@@ -207,8 +207,8 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
         if rng.below(25) == 0 && purge_all(log, known).await.is_err() {
             return;
         }
-        let gid = rng.below(u64::from(GROUPS)) as u32;
-        let (mut group, known) = (log.group(gid), &mut known[gid as usize]);
+        let group_id = rng.below(u64::from(GROUPS)) as u32;
+        let (mut group, known) = (log.group(group_id), &mut known[group_id as usize]);
         let state = group.get_log_state().await.expect("reads");
         let next = state.last_log_id.map_or(1, |id| id.index + 1);
         let purged = state.last_purged_log_id.map_or(0, |id| id.index);
@@ -220,7 +220,7 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
                 saved.is_err()
             }
             // The group that writes least rarely purges, so that its entries must be copied.
-            1 | 2 if gid != 1 || rng.below(10) == 0 => {
+            1 | 2 if group_id != 1 || rng.below(10) == 0 => {
                 let upto = purged + (next - purged) / 2;
                 known.purged = known.purged.max(upto);
                 group.purge(log_id(1, upto)).await.is_err()
@@ -239,7 +239,8 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
                     known.ever.entry(index).or_default().push(term);
                 }
                 known.highest = known.highest.max(next + count - 1);
-                let entries = (next..next + count).map(|i| entry(term, i, payload(gid, term, i, size(gid)))).collect();
+                let entries =
+                    (next..next + count).map(|i| entry(term, i, payload(group_id, term, i, size(group_id)))).collect();
                 let appended = append(&mut group, entries).await;
                 if appended.is_ok() {
                     known.entries.extend((next..next + count).map(|index| (index, term)));
@@ -248,7 +249,7 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
             }
         };
         // One group's request can make the writer move or evict the entries of all.
-        (0..GROUPS).for_each(|gid| log.group(gid).check_invariants());
+        (0..GROUPS).for_each(|group_id| log.group(group_id).check_invariants());
         if failed {
             return;
         }
@@ -257,24 +258,24 @@ async fn work(log: &Log, known: &mut [Known], rng: &mut Rng, steps: u64) {
 
 /// Checks that the log has everything that was acknowledged, and nothing that was never appended.
 async fn check(log: &Log, known: &mut [Known], what: &str) {
-    for (gid, known) in (0..).zip(known) {
-        let mut group = log.group(gid);
+    for (group_id, known) in (0..).zip(known) {
+        let mut group = log.group(group_id);
         let vote = group.read_vote().await.expect("reads").map_or(0, |vote| vote.leader_id.term);
-        assert!(vote == known.vote || vote == known.vote + 1, "{what}: group {gid} has vote {vote}, {known:?}");
+        assert!(vote == known.vote || vote == known.vote + 1, "{what}: group {group_id} has vote {vote}, {known:?}");
         known.vote = vote;
         let state = group.get_log_state().await.expect("reads");
         let purged = state.last_purged_log_id.map_or(0, |id| id.index);
-        assert!(purged <= known.purged, "{what}: group {gid} is purged up to {purged}, {known:?}");
+        assert!(purged <= known.purged, "{what}: group {group_id} is purged up to {purged}, {known:?}");
         let found: BTreeMap<u64, Entry> = read(&group).await.into_iter().map(|e| (e.log_id.index, e)).collect();
         for (index, term) in known.entries.range(purged + 1..) {
             let term_found = found.get(index).map(|e| e.log_id.leader_id.term);
-            assert_eq!(term_found, Some(*term), "{what}: group {gid} entry {index}, {known:?}");
+            assert_eq!(term_found, Some(*term), "{what}: group {group_id} entry {index}, {known:?}");
         }
         for (index, entry) in &found {
             let term = entry.log_id.leader_id.term;
-            assert!(known.ever[index].contains(&term), "{what}: group {gid} has a strange entry {index}");
-            let expected = crate::log_support::entry(term, *index, payload(gid, term, *index, size(gid)));
-            assert_eq!(entry, &expected, "{what}: group {gid} entry {index}");
+            assert!(known.ever[index].contains(&term), "{what}: group {group_id} has a strange entry {index}");
+            let expected = crate::log_support::entry(term, *index, payload(group_id, term, *index, size(group_id)));
+            assert_eq!(entry, &expected, "{what}: group {group_id} entry {index}");
         }
         // The recovered state is the new baseline.
         known.entries = found.iter().map(|(index, e)| (*index, e.log_id.leader_id.term)).collect();
@@ -282,8 +283,8 @@ async fn check(log: &Log, known: &mut [Known], what: &str) {
     }
 }
 
-/// Fails if `Writer::reclaim_segments` deletes a segment without waiting for `handled_requests` or without a flush, if `Segment::create`
-/// renames before the sync, or if `SpareFiles::recycle` does not sync the directory.
+/// Fails if `Writer::reclaim_segments` deletes a segment without waiting for `handled_requests` or without a flush, if
+/// `Segment::create` renames before the sync, or if `SpareFiles::recycle` does not sync the directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_power_failure_at_any_call_loses_nothing_acknowledged() {
     let mut dropped = 0;

@@ -204,7 +204,7 @@ fn a_missing_segment_refuses_the_start() {
     assert!(matches!(try_open(dir.path()), Err(Error::MissingSegment { seq: 2, .. })));
     // Without the oldest segments there is no gap, but live entries are missing.
     std::fs::remove_file(&all[0]).expect("removes");
-    assert!(matches!(try_open(dir.path()), Err(Error::MissingEntry { gid: 1, index: 1, .. })));
+    assert!(matches!(try_open(dir.path()), Err(Error::MissingEntry { group_id: 1, index: 1, .. })));
 }
 
 /// Fails if `Segment::open` checks the checksum before the format.
@@ -294,8 +294,8 @@ proptest! {
                 Err(Error::Corrupt { path: named, .. } | Error::NewerFormat { path: named, .. }) => assert_eq!(&named, path),
                 Err(other) => panic!("byte {at} bit {bit}: {other}"),
                 Ok(log) => runtime().block_on(async {
-                    for (gid, expected) in [1, 2].into_iter().zip(expected) {
-                        assert_eq!(&contents(&log.group(gid)).await, expected, "byte {at} bit {bit}");
+                    for (group_id, expected) in [1, 2].into_iter().zip(expected) {
+                        assert_eq!(&contents(&log.group(group_id)).await, expected, "byte {at} bit {bit}");
                     }
                     assert_eq!(log.group(1).read_vote().await.expect("reads"), Some(vote(3)));
                 }),

@@ -74,14 +74,20 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     let scrub = tokio::spawn(node.scrub_files(vec![1], false));
     until("the purge", || (cluster.group(0, 1).status().purged_index >= index).then_some(())).await;
     let scrubbed = node.scrub_progress(1).unwrap();
-    assert_eq!((scrubbed.rows_index, scrubbed.files_index, scrubbed.abandoned_files_since), (index, 0, None));
+    assert_eq!(
+        (scrubbed.rows_scrubbed_index, scrubbed.files_scrubbed_index, scrubbed.abandoned_files_since),
+        (index, 0, None)
+    );
     drop(backup);
     scrub.await.unwrap().unwrap();
     assert_eq!(holders(&cluster.dir(0)), [""; 0]);
 
     cluster.stop(0).await;
     cluster.start(0).await;
-    assert_eq!([0, 1].map(|partition| cluster.node(0).scrub_progress(partition).unwrap().files_index), [0, index]);
+    assert_eq!(
+        [0, 1].map(|partition| cluster.node(0).scrub_progress(partition).unwrap().files_scrubbed_index),
+        [0, index]
+    );
     cluster.down().await;
 }
 
@@ -95,7 +101,7 @@ async fn a_moved_replica_leaves_its_old_node_and_takes_the_state_of_its_rows_alo
     cluster.node(0).move_partition(1, &[2]).await.unwrap();
     let (old, new) = (cluster.node(0), cluster.node(1));
     let scrubbed = new.scrub_progress(1).unwrap();
-    assert_eq!((scrubbed.rows_index, scrubbed.files_index), (index, 0));
+    assert_eq!((scrubbed.rows_scrubbed_index, scrubbed.files_scrubbed_index), (index, 0));
 
     let is_vacant = || cluster.group(0, 1).status().health == Health::NoReplica;
     until("the deletion", || old.scrub_progress(1).ok()?.abandoned_files_since.filter(|_| is_vacant())).await;

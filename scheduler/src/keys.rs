@@ -47,7 +47,7 @@ pub const ERASURE: u8 = 0x1c;
 /// four tables.
 pub const LINKED_COUNT: u8 = 0x1d;
 /// Hash of (namespace, id) → the counts of a parent's children, until they are final.
-pub const CHILDREN: u8 = 0x1e;
+pub const PARENT_ROW: u8 = 0x1e;
 /// Hash of (namespace, concurrency key) → the key's limit, and the triggers that hold its slots.
 pub const CONCURRENCY_KEY: u8 = 0x1f;
 /// (hash of a concurrency key, due, first generation) → a trigger that waits for a slot.
@@ -121,7 +121,7 @@ pub fn meta() -> [u8; 1] {
     [META]
 }
 
-pub fn deleted_topic_version() -> [u8; 1] {
+pub fn highest_deleted_topic_version() -> [u8; 1] {
     [DELETED_TOPIC_VERSION]
 }
 
@@ -220,8 +220,8 @@ pub fn topic_of_counter(key: &[u8]) -> Option<TopicId> {
 }
 
 /// Returns the key of the counts of a parent's children.
-pub fn children(parent: IdHash) -> [u8; 17] {
-    hash_key(CHILDREN, parent)
+pub fn parent_row(parent: IdHash) -> [u8; 17] {
+    hash_key(PARENT_ROW, parent)
 }
 
 /// Returns the key of a concurrency key's row.

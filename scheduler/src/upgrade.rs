@@ -47,13 +47,13 @@ pub fn act_as_next_release() {
 
 /// Returns whether this process acts as the next release.
 #[inline]
-pub fn is_next_release() -> bool {
+pub fn simulates_next_release() -> bool {
     cfg!(feature = "next-level") && ACTS_AS_NEXT_RELEASE.load(Ordering::Relaxed)
 }
 
 /// Returns the highest level that this process can apply. It writes at this level once all members support it.
 pub fn max_supported_level() -> u32 {
-    FEATURE_LEVEL + u32::from(is_next_release())
+    FEATURE_LEVEL + u32::from(simulates_next_release())
 }
 
 /// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below

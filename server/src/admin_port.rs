@@ -93,7 +93,7 @@ async fn ready_page(State(state): State<PageState>) -> Response {
     if state.node.is_available() {
         return "ready\n".into_response();
     }
-    let mut reasons = alarms::known_locally(&state.node);
+    let mut reasons = alarms::without_asking_peers(&state.node);
     let awaited_partitions = state.node.partitions_awaiting_this_node();
     if state.node.is_member() && !awaited_partitions.is_empty() {
         reasons

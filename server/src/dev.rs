@@ -169,9 +169,9 @@ fn node_config(
     let mut config = Config::from_options(&values)?;
     if values.is_default("storage.cache") && values.is_default("storage.write_buffer") {
         // The nodes share one machine.
-        let share = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
-        config.cache_bytes = share(config.cache_bytes);
-        config.write_buffer_bytes = share(config.write_buffer_bytes);
+        let per_node = |bytes: u64| (bytes / u64::from(options.nodes)).max(128 << 20);
+        config.cache_bytes = per_node(config.cache_bytes);
+        config.write_buffer_bytes = per_node(config.write_buffer_bytes);
     }
     // Every node of the cluster is an initial member, so the bootstrap need not wait.
     config.wait_before_bootstrap = std::time::Duration::ZERO;

@@ -150,7 +150,7 @@ enum Command {
         #[arg(long, value_name = "TIME", requires = "placed", value_parser = parse_time)]
         time: Option<Timestamp>,
         /// The zone of a node in a placed restore. If nodes have zones, repeat it for each node.
-        #[arg(long = "zone", value_name = "NODE=ZONE", requires = "placed", value_parser = parse_zone)]
+        #[arg(long = "zone", value_name = "NODE=ZONE", requires = "placed", value_parser = parse_node_zone)]
         zones: Vec<(u64, String)>,
         /// Restores without the old gift key. Existing links, codes and logins stop working, and sent gifts are listed
         /// for review.
@@ -175,7 +175,7 @@ fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
     millis.map(Timestamp::from_millis).ok_or("expected a time with its offset, such as 2027-02-14T03:00:00+09:00")
 }
 
-fn parse_zone(text: &str) -> Result<(u64, String), &'static str> {
+fn parse_node_zone(text: &str) -> Result<(u64, String), &'static str> {
     let parsed =
         text.split_once('=').and_then(|(node, zone)| Some((node.trim().parse().ok()?, zone.trim().to_owned())));
     parsed.ok_or("expected a node id and its zone, such as 1=zone-a")

@@ -35,7 +35,7 @@ pub(crate) fn router(
         replica_mover: ReplicaMover::new(node, &scheduling.calls()),
     };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
-    let gateway = Gateway::new(node.clone(), commerce.customers(), calls);
+    let gateway = Gateway::new(node.clone(), commerce.authentication_lookups(), calls);
 
     // The health service needs no API key, so its requests get a small size limit.
     let bytes_max = node.config().message_bytes_max;

@@ -21,8 +21,12 @@ pub fn parse_won(input: &str) -> Option<u64> {
 }
 
 /// Formats a number with commas: `1,200`.
-pub fn grouped(number: u64) -> String {
-    if number < 1_000 { number.to_string() } else { format!("{},{:03}", grouped(number / 1_000), number % 1_000) }
+pub fn format_with_commas(number: u64) -> String {
+    if number < 1_000 {
+        number.to_string()
+    } else {
+        format!("{},{:03}", format_with_commas(number / 1_000), number % 1_000)
+    }
 }
 
 #[cfg(test)]
@@ -32,8 +36,8 @@ mod tests {
     #[test]
     fn thousands_are_separated() {
         for (number, text) in [(0, "0"), (999, "999"), (5_000, "5,000"), (1_234_567, "1,234,567")] {
-            assert_eq!(grouped(number), text);
+            assert_eq!(format_with_commas(number), text);
         }
-        assert_eq!(grouped(u64::MAX), "18,446,744,073,709,551,615");
+        assert_eq!(format_with_commas(u64::MAX), "18,446,744,073,709,551,615");
     }
 }

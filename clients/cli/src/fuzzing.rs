@@ -13,26 +13,26 @@ use crate::common::{duration, json, timestamp, when as due};
 #[global_allocator]
 static COUNTING_ALLOCATOR: Counted = Counted;
 
-fn text(input: &[u8]) -> Option<&str> {
+fn as_utf8(input: &[u8]) -> Option<&str> {
     std::str::from_utf8(input).ok()
 }
 
 fn check_duration(input: &[u8]) -> bool {
-    let Some(Ok(length)) = text(input).map(duration::parse) else { return false };
+    let Some(Ok(length)) = as_utf8(input).map(duration::parse) else { return false };
     assert_eq!(duration::from_proto(Some(duration::to_proto(length))), Some(length), "the protocol says the same");
-    let shown = duration::parse(&duration::format(length)).expect("a formatted duration can be parsed");
-    assert!(shown <= length, "formatting never rounds up");
+    let reparsed = duration::parse(&duration::format(length)).expect("a formatted duration can be parsed");
+    assert!(reparsed <= length, "formatting never rounds up");
     true
 }
 
 fn check_time(input: &[u8]) -> bool {
     // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
-    let is_valid_for_gifts = text(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
+    let is_valid_for_gifts = as_utf8(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
     assert!(
-        is_valid_for_gifts || text(input).is_none_or(|text| due::parse_at(text).is_err()),
+        is_valid_for_gifts || as_utf8(input).is_none_or(|text| due::parse_at(text).is_err()),
         "what is a time is one for gifts too"
     );
-    let Some(Ok(when)) = text(input).map(due::parse_at) else { return false };
+    let Some(Ok(when)) = as_utf8(input).map(due::parse_at) else { return false };
     match when {
         when::When::At(at) => {
             let shown = timestamp::format(Some(at));
@@ -50,11 +50,11 @@ fn check_message(input: &[u8]) -> bool {
         let _ = json::to_value(&trigger).expect("a message can be shown");
     }
     let Ok(request) = json::to_message::<ScheduleRequest>(value) else { return false };
-    let mut shown = json::to_value(&request).expect("a message can be shown");
-    if let Some(fields) = shown.as_object_mut() {
+    let mut request_json = json::to_value(&request).expect("a message can be shown");
+    if let Some(fields) = request_json.as_object_mut() {
         fields.remove("payloadText");
     }
-    assert_eq!(json::to_message::<ScheduleRequest>(shown), Ok(request));
+    assert_eq!(json::to_message::<ScheduleRequest>(request_json), Ok(request));
     true
 }
 
@@ -85,6 +85,6 @@ fn any_json_is_parsed_or_rejected() {
     ];
     // The protocol's descriptors are built on first use. Do that now, so that no input is charged for the allocation.
     let _ = json::to_message::<Trigger>(serde_json::json!({}));
-    let target = Target::new("cli-json", check_message).rounds(4_000).allocates(4 << 20);
+    let target = Target::new("cli-json", check_message).input_count(4_000).allocated_bytes_max(4 << 20);
     fuzz::sweep(&target, &valid.map(|text| text.as_bytes().to_vec()));
 }

@@ -106,7 +106,7 @@ impl Builder {
     /// Sets the function that opens a channel to an endpoint, so that tests and simulations can connect in memory.
     /// Default: connect over TCP on first use.
     pub fn dial(mut self, dial: impl Fn(Endpoint) -> Channel + Send + Sync + 'static) -> Self {
-        self.settings.dial = Some(Arc::new(dial));
+        self.settings.dialer = Some(Arc::new(dial));
         self
     }
 
@@ -138,9 +138,9 @@ impl Builder {
         let seeds = settings.endpoints.iter().map(|endpoint| Ok(settings.parse_endpoint(endpoint)?.uri().clone()));
         let seeds = seeds.collect::<Result<Vec<_>, Error>>()?;
         settings.endpoints = settings.endpoints.iter().map(|endpoint| settings.normalize_endpoint(endpoint)).collect();
-        if settings.uses_tls && settings.dial.is_none() {
+        if settings.uses_tls && settings.dialer.is_none() {
             let connector = access.connector().map_err(|error| Error::invalid("access", error.to_string()))?;
-            settings.dial = Some(dial::tls_dialer(connector, seeds));
+            settings.dialer = Some(dial::tls_dialer(connector, seeds));
         }
         Ok(Client::new(settings))
     }

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use checkers::sales::Seen;
-use client::amount::grouped;
+use client::amount::format_with_commas;
 use rig::World;
 
 use crate::story::{self, ROWS, SALE, SEATS_PER_ROW};
@@ -28,7 +28,7 @@ pub async fn print(world: &World, seen: &Seen) -> Result<()> {
         line.waiting
     );
     let [ours, theirs] = [books.ours.total.unwrap_or_default().delivered_won, books.theirs.0 - books.theirs.1]
-        .map(|won| grouped(won.unsigned_abs()));
+        .map(|won| format_with_commas(won.unsigned_abs()));
     println!("Ledger\n  {ours} won for tickets in the ledger, {theirs} won at the provider");
     ensure!(books.differences().is_empty() && ours == theirs, "the ledgers differ: {:?}", books.differences());
     println!("\nGOOD: every seat has one owner, and no money was kept without a ticket.");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Result;
-use client::amount::grouped;
+use client::amount::format_with_commas;
 use jiff::Timestamp;
 use proto::payment::v1::Balance;
 use rig::{Books, World};
@@ -247,7 +247,7 @@ fn cells(balance: &Balance) -> [String; 5] {
 }
 
 fn won(amount: i64) -> String {
-    format!("{}{}", if amount < 0 { "-" } else { "" }, grouped(amount.unsigned_abs()))
+    format!("{}{}", if amount < 0 { "-" } else { "" }, format_with_commas(amount.unsigned_abs()))
 }
 
 #[cfg(test)]

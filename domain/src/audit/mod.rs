@@ -78,7 +78,7 @@ impl Business for Audit {
         WriteEntry { entry, retention_ms }: WriteEntry,
     ) -> Result<CommandOutcome<Entry>, DomainError> {
         let now = cx.now().as_millis();
-        let is_late = entry.number == 0 && entry.time > 0 && cx.has_level_4();
+        let is_late = entry.number == 0 && entry.time > 0 && cx.has_feature_level_4();
         let stored_entry = match entry.number {
             0 if is_late => find_stored_duplicate(cx, &entry)?,
             0 => None,

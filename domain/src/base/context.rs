@@ -75,29 +75,29 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Returns whether feature level 2, which corrects rules of the first release, is in force.
-    pub(crate) fn has_level_2(&self) -> bool {
+    pub(crate) fn has_feature_level_2(&self) -> bool {
         self.feature_level() >= LEVEL_0_2
     }
 
     /// Returns whether feature level 3, or a later one, is in force.
-    pub(crate) fn has_level_3(&self) -> bool {
+    pub(crate) fn has_feature_level_3(&self) -> bool {
         self.feature_level() >= LEVEL_0_3
     }
 
     /// Returns whether feature level 4, or a later one, is in force.
-    pub(crate) fn has_level_4(&self) -> bool {
+    pub(crate) fn has_feature_level_4(&self) -> bool {
         self.feature_level() >= LEVEL_0_4
     }
 
     /// Returns whether feature level 5, or a later one, is in force.
-    pub(crate) fn has_level_5(&self) -> bool {
+    pub(crate) fn has_feature_level_5(&self) -> bool {
         self.feature_level() >= LEVEL_0_5
     }
 
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
     /// have several code points. From feature level 2, a text within that limit stays whole.
     pub(crate) fn truncate_text(&self, text: String, chars_max: usize) -> String {
-        let code_points_per_char = if self.has_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
+        let code_points_per_char = if self.has_feature_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
     }
 
@@ -176,7 +176,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers.
-    pub(crate) fn schedule_for_caller(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
+    pub(crate) fn schedule_in_caller_topic(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
         match self.cx.schedule(schedule)? {
             Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
@@ -185,7 +185,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Replaces a trigger in a caller's topic. Returns `None` if it has fired or ended.
-    pub(crate) fn replace_for_caller(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
+    pub(crate) fn replace_in_caller_topic(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace(schedule)? {
             Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
@@ -204,7 +204,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Returns whether a trigger has ended or is a dead letter, or `None` if it does not exist or is past its
     /// retention.
-    pub(crate) fn has_trigger_ended(&self, id: &str) -> Result<Option<bool>, DomainError> {
+    pub(crate) fn has_trigger_ended_or_is_dead(&self, id: &str) -> Result<Option<bool>, DomainError> {
         self.cx.has_ended_or_is_dead(self.namespace, id)
     }
 

@@ -29,7 +29,7 @@ pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), D
     let plan =
         TriggerPlan { subject, purpose, topic, due: cx.now(), local_time: None, payload, class: Class::Normal, retry };
     let mut trigger = triggers::to_command(cx, plan);
-    if cx.has_level_3() {
+    if cx.has_feature_level_3() {
         // Labels are sorted by key, and this one precedes those of the subject.
         trigger.labels.insert(0, Label { key: "event".to_owned(), value: name.to_owned() });
     }

@@ -121,9 +121,9 @@ impl IdempotentRequest {
 
     /// Records that the current entry applies the request.
     pub fn remember(&self, cx: &mut Context, subject: &str, inline_list: &mut Vec<Bytes>) -> Result<(), DomainError> {
-        let is_limited = cx.has_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
+        let is_limited = cx.has_feature_level_4() && matches!(self.kind, RequestKind::Edit | RequestKind::Cancel);
         let is_full = is_limited && record_keys(cx, subject, RECORDS_MAX)?.len() == RECORDS_MAX;
-        if is_full || !cx.has_level_3() || self.id.len() != REQUEST_ID_BYTES {
+        if is_full || !cx.has_feature_level_3() || self.id.len() != REQUEST_ID_BYTES {
             return Ok(remember_inline(cx, inline_list, self.kind, &self.id)?);
         }
         let row =

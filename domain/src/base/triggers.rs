@@ -94,7 +94,7 @@ pub enum Purpose {
     /// Ask the seller to approve an order.
     ApproveOrder,
     /// Report a change of a gift to the seller. The events of orders use [`Purpose::Notify`].
-    GiftEvent,
+    GiftOrSaleEvent,
 }
 
 impl Purpose {
@@ -112,7 +112,7 @@ impl Purpose {
         Purpose::ExpireOffers,
         Purpose::EndPlaceInLine,
         Purpose::ApproveOrder,
-        Purpose::GiftEvent,
+        Purpose::GiftOrSaleEvent,
     ];
 
     /// Returns the name that trigger ids use.
@@ -131,7 +131,7 @@ impl Purpose {
             Purpose::ExpireOffers => "offer",
             Purpose::EndPlaceInLine => "end-place",
             Purpose::ApproveOrder => "approve",
-            Purpose::GiftEvent => "event",
+            Purpose::GiftOrSaleEvent => "event",
         }
     }
 }
@@ -257,7 +257,7 @@ fn labels(subject: &str) -> Vec<Label> {
 }
 
 /// Schedules a command, encoded with [`stored::encode_command`](crate::stored), to be applied at `due`.
-pub(crate) fn schedule_internal(
+pub(crate) fn schedule_internal_command(
     cx: &mut Context,
     subject: &str,
     purpose: Purpose,

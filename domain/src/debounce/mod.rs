@@ -22,7 +22,7 @@
 mod record;
 mod timer;
 
-pub use record::{Call, Command, DebounceRow, Kind, RememberedCall, Round};
+pub use record::{Command, DebounceCall, DebounceRow, Kind, RememberedCall, Round};
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
@@ -87,7 +87,7 @@ pub fn count_new_triggers(
     rows: &dyn Read,
     namespace: &str,
     id: &str,
-    call: &Call,
+    call: &DebounceCall,
     now: Timestamp,
 ) -> Result<u64, StoreError> {
     let Some(row) = stored::read::<DebounceRow>(rows, "debounce", &keys::debounce(namespace, id))? else {
@@ -101,7 +101,7 @@ pub fn count_new_triggers(
     Ok(starts_round.into())
 }
 
-fn apply_call(cx: &mut Context, id: &str, call: Call) -> Result<CommandOutcome<Round>, DomainError> {
+fn apply_call(cx: &mut Context, id: &str, call: DebounceCall) -> Result<CommandOutcome<Round>, DomainError> {
     check_call(cx, id, &call)?;
     let key = keys::debounce(cx.namespace(), id);
     let mut row: DebounceRow = cx.get("debounce", &key)?.unwrap_or_default();
@@ -123,9 +123,9 @@ fn apply_call(cx: &mut Context, id: &str, call: Call) -> Result<CommandOutcome<R
     Ok(CommandOutcome::applied(row.round))
 }
 
-fn check_call(cx: &Context, id: &str, call: &Call) -> Result<(), Refusal> {
+fn check_call(cx: &Context, id: &str, call: &DebounceCall) -> Result<(), Refusal> {
     let require = |is_valid, field, expected| if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
-    match cx.has_level_3() {
+    match cx.has_feature_level_3() {
         true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
         false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
@@ -143,25 +143,25 @@ impl Round {
 
     /// Returns when its trigger is due, unless the previous round is still running then.
     pub fn due(&self) -> Timestamp {
-        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due } else { self.due_when_unparked })
+        Timestamp::from_millis(if self.awaited_round == 0 { self.receipt.due_ms } else { self.due_when_unparked })
     }
 }
 
 /// Adds the call to a round. Returns `None` if that round is over.
-fn join_round(cx: &mut Context, id: &str, call: &Call, round: &Round) -> Result<Option<Round>, DomainError> {
+fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) -> Result<Option<Round>, DomainError> {
     if round.is_over(cx.now()) {
         return Ok(None);
     }
     let mut joined_round = Round { calls: round.calls.saturating_add(1), ..round.clone() };
     let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
-    let Some(receipt) = cx.replace_for_caller(schedule)? else { return Ok(None) };
+    let Some(receipt) = cx.replace_in_caller_topic(schedule)? else { return Ok(None) };
     drop_dead_letter_of(cx, id, round.awaited_round)?;
     Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined_round }))
 }
 
-fn start_round(cx: &mut Context, id: &str, call: &Call, last_round: &Round) -> Result<Round, DomainError> {
+fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Round) -> Result<Round, DomainError> {
     let awaited_round = match last_round.awaited_round {
-        _ if !cx.has_level_3() => 0,
+        _ if !cx.has_feature_level_3() => 0,
         0 => last_round.number,
         // The last round was cancelled while it was parked.
         earlier => earlier,
@@ -174,13 +174,13 @@ fn start_round(cx: &mut Context, id: &str, call: &Call, last_round: &Round) -> R
         ..Round::default()
     };
     let schedule = plan_trigger(cx, id, call, &mut round)?;
-    let receipt = cx.schedule_for_caller(schedule)?;
+    let receipt = cx.schedule_in_caller_topic(schedule)?;
     drop_dead_letter_of(cx, id, awaited_round)?;
     Ok(Round { receipt: StoredReceipt::from(&receipt), ..round })
 }
 
 /// Returns the trigger of a round after this call, and notes in the round whether it is parked.
-fn plan_trigger(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Result<Schedule, DomainError> {
+fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
     if is_round_pending(cx, id, round.awaited_round)? {
@@ -200,7 +200,7 @@ fn plan_trigger(cx: &Context, id: &str, call: &Call, round: &mut Round) -> Resul
 
 /// Returns whether the trigger of a round may still run. 0 is no round.
 fn is_round_pending(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
-    Ok(round_number != 0 && cx.has_trigger_ended(&trigger_id(id, round_number))? == Some(false))
+    Ok(round_number != 0 && cx.has_trigger_ended_or_is_dead(&trigger_id(id, round_number))? == Some(false))
 }
 
 /// Drops the dead letter of an earlier round, because a requeue would apply its payload after a newer one.

@@ -22,7 +22,7 @@ pub struct Command {
 pub enum Kind {
     /// A call from a client.
     #[prost(message, boxed, tag = "2")]
-    Call(Box<Call>),
+    Call(Box<DebounceCall>),
     /// The timer that removes the [`DebounceRow`] has fired.
     #[prost(message, tag = "3")]
     TimerFired(()),
@@ -30,7 +30,7 @@ pub enum Kind {
 
 /// One call.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Call {
+pub struct DebounceCall {
     /// The content of the trigger. Apply sets its namespace, id and due time.
     #[prost(message, required, tag = "1")]
     pub trigger: Schedule,

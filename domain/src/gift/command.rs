@@ -237,7 +237,7 @@ pub struct ResolveSend {
 #[repr(i32)]
 pub enum SendCheckResult {
     /// Still unknown. The gift needs manual review.
-    Nothing = 0,
+    Unknown = 0,
     /// The message was sent.
     Sent = 1,
     /// The message was not sent.

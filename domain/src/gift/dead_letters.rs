@@ -8,7 +8,7 @@ use crate::{notification, payment};
 
 use super::personal_data::redaction;
 use super::sending::{send, undelivered};
-use super::{GiftPaymentOwner, State, get, request_review};
+use super::{GiftPaymentHooks, State, get, request_review};
 
 /// Updates a gift after one of its triggers has become a dead letter. This cannot be rejected, so a further trigger
 /// that cannot be scheduled is skipped.
@@ -44,7 +44,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
     };
     match trigger.purpose {
         Purpose::ConfirmPayment | Purpose::QueryPayment | Purpose::Refund => {
-            payment::handle_dead_letter(cx, &GiftPaymentOwner, trigger_id, trigger.purpose, payment)?;
+            payment::handle_dead_letter(cx, &GiftPaymentHooks, trigger_id, trigger.purpose, payment)?;
         }
         Purpose::Send if gift.send_trigger_id == trigger_id => send::handle_dead_letter(cx, &gift.id)?,
         purpose if gift_waits_for_trigger => {

@@ -5,7 +5,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::timers::schedule_lifetime_timer;
+use super::timers::schedule_reminder_or_expiry;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::triggers::{self};
@@ -35,7 +35,7 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
     }
     // End a manual review, such as one for a dead-lettered reminder, unless it is about an undelivered link.
     undelivered::clear_other_review_reasons(cx, &mut gift)?;
-    schedule_lifetime_timer(cx, &mut gift, command.reminder_index.saturating_add(1))?;
+    schedule_reminder_or_expiry(cx, &mut gift, command.reminder_index.saturating_add(1))?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
@@ -62,7 +62,7 @@ pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcom
 /// Handles a timer that fired before its time. It was the gift's only timer, so it must be scheduled again.
 fn reschedule_timer(cx: &mut Context, mut gift: Gift) -> Result<CommandOutcome<Gift>, DomainError> {
     let next_index = gift.next_reminder_index;
-    schedule_lifetime_timer(cx, &mut gift, next_index)?;
+    schedule_reminder_or_expiry(cx, &mut gift, next_index)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::replayed(gift))
 }

@@ -29,7 +29,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
     }
     check_expected_version(&gift, command.expected_version)?;
     // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
-    if cx.has_level_2() && gift.state().is_held_by_recipient() && undelivered::is_marked(&gift) {
+    if cx.has_feature_level_2() && gift.state().is_held_by_recipient() && undelivered::is_marked(&gift) {
         redirect::edit_recipient(cx, &mut gift, command)?;
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
@@ -93,7 +93,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         return Ok(original.replayed_outcome(gift));
     }
     check_expected_version(&gift, command.expected_version)?;
-    let by_seller = command.by_seller && cx.has_level_4();
+    let by_seller = command.by_seller && cx.has_feature_level_4();
     if gift.state() == State::PendingPayment {
         // The result of the payment is not known yet, and may not be for a day, so no refund can start.
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;

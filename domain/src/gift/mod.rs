@@ -65,11 +65,11 @@ pub use lists::read::{
 };
 pub use lists::time_index::list_in_period;
 pub(crate) use manage::{cancel, edit};
-pub(crate) use payments::owner::GiftPaymentOwner;
+pub(crate) use payments::payment_hooks::GiftPaymentHooks;
 pub(crate) use personal_data::erase::erase_sender_from_gifts;
 pub use personal_data::erase::{ERASE_GIFTS_MAX, Erase, GiftVersion};
-pub use personal_data::person::PersonToErase;
-pub use personal_data::privacy::{Privacy, PrivacyAction, PrivacyCommand};
+pub use personal_data::person::PersonIdentifier;
+pub use personal_data::privacy::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 pub use personal_data::redaction::{ERASED_NAME_EN, ERASED_NAME_KO};
 pub use personal_data::retention::{
     DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, PreTransferLinksPage, RETENTION_DAYS_RANGE, retention_days,
@@ -89,7 +89,7 @@ pub(crate) use sending::resolve::resolve_send;
 pub use sending::send::max_send_rounds_within;
 pub(crate) use sending::send::{begin_send, record_send_unknown, record_sent, send_later};
 pub use store::save::watch_id;
-pub use support::{Support, SupportAction, SupportCommand};
+pub use support::{GiftSupportBusiness, SupportAction, SupportCommand};
 pub use validate::{
     EDIT_CUTOFF_BEFORE_SEND, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party,
 };

@@ -29,7 +29,7 @@ pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome
     change_state(cx, &mut gift, State::Accepted, arrival::ACCEPTED_EVENT)?;
     arrival::mark_arrived(cx, &mut gift);
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
-    undelivered::clear_mark(cx, &mut gift)?;
+    undelivered::clear_review_mark(cx, &mut gift)?;
     notify::send(cx, &gift, NotificationKind::Received)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -93,7 +93,7 @@ pub(super) fn change_holder(
     gift.holder_number += 1;
     gift.has_link_arrived = false;
     redaction::replace_recipient(cx, gift, recipient)?;
-    undelivered::clear_mark(cx, gift)?;
+    undelivered::clear_review_mark(cx, gift)?;
     Ok(())
 }
 

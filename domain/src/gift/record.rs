@@ -211,7 +211,7 @@ pub struct Gift {
     pub created_generation: u64,
     /// The time of the reservation.
     #[prost(uint64, tag = "18")]
-    pub created: u64,
+    pub created_at: u64,
     /// The hash of the original reservation request; 0 after an erasure.
     #[prost(fixed64, tag = "19")]
     pub reservation_fingerprint: u64,

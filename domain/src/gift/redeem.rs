@@ -75,7 +75,7 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     check_not_expired(cx, &gift, State::Used)?;
     change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
-    if cx.has_level_5() {
+    if cx.has_feature_level_5() {
         load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
             // The text is the advice in the error, if the shop has reached its limit.
             .count_use(cx, "support can refund the gift")?;
@@ -145,9 +145,9 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     redemption.returned_at = cx.now().as_millis();
     // The holder has shown the code, so the sender can no longer redirect the gift.
     arrival::mark_arrived(cx, gift);
-    undelivered::clear_mark(cx, gift)?;
+    undelivered::clear_review_mark(cx, gift)?;
     let next_reminder = gift.next_reminder_index;
-    timers::schedule_lifetime_timer(cx, gift, next_reminder)?;
+    timers::schedule_reminder_or_expiry(cx, gift, next_reminder)?;
     save(cx, gift)
 }
 

@@ -46,7 +46,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
     }
     // The id of a deleted gift cannot be reused: the provider would confirm the old payment again, and the new gift
     // would cost nothing.
-    if cx.has_level_3() && payment::get_archived(cx, cx.namespace(), &command.gift_id)?.is_some() {
+    if cx.has_feature_level_3() && payment::get_archived(cx, cx.namespace(), &command.gift_id)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
     validate::check_reservation(&command, cx.now())?;
@@ -66,7 +66,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
         send_at_local: command.send_at_local,
         state: State::Unspecified.into(),
         created_generation: created_generation.number(),
-        created: cx.now().as_millis(),
+        created_at: cx.now().as_millis(),
         reservation_fingerprint: command.reservation_fingerprint,
         ..Gift::default()
     };
@@ -142,7 +142,7 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
         add_event(cx, &mut gift, "money arrived late, it goes back");
     }
     end_review(cx, &mut gift)?;
-    let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created).after(DECLINE_NOTICE_AFTER);
+    let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created_at).after(DECLINE_NOTICE_AFTER);
     // The reply to the reservation may not have reported the decline, if it came late or the payment was UNKNOWN.
     if !was_captured && (payment.status_query_count > 0 || is_too_late_for_reply) {
         notify::send(cx, &gift, NotificationKind::Declined)?;
@@ -157,13 +157,13 @@ pub(crate) fn awaits_payment_since(cx: &Context, id: &str) -> Result<Option<Time
     let is_wanted = |gift: &Gift| {
         !gift.is_cancel_requested && cx.now() <= Timestamp::from_millis(gift.send_at).after(PAYMENT_LATENESS_MAX)
     };
-    Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created)))
+    Ok(get(cx, cx.namespace(), id)?.filter(is_wanted).map(|gift| Timestamp::from_millis(gift.created_at)))
 }
 
 /// Returns whether [`delete_reservation`] is allowed. A cancelled gift must stay: otherwise a retry of its reservation
 /// would charge for it and send it.
 pub(crate) fn may_delete_reservation(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    if !cx.has_level_3() || injected_bugs::is_enabled(Bug::WithdrawsCancelledGift) {
+    if !cx.has_feature_level_3() || injected_bugs::is_enabled(Bug::WithdrawsCancelledGift) {
         return Ok(true);
     }
     Ok(get(cx, cx.namespace(), id)?.is_none_or(|gift| !gift.is_cancel_requested))

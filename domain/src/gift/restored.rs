@@ -28,7 +28,7 @@ pub(crate) fn mark_possibly_sent(
 ) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
     gift.restored_at = restored_at;
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         let marks = gift.restore_marks.get_or_insert_default();
         if let Some(candidate) =
             pre_restore_secrets.filter(|_| gift.secrets.is_none() && marks.pre_restore_link_hash.is_empty())
@@ -105,7 +105,7 @@ pub(super) fn renew_lost_link(
     gift.has_link_arrived = false;
     gift.restore_marks.get_or_insert_default().holder_number_after_renewal = gift.holder_number;
     add_event(cx, gift, "it got a new link and code");
-    super::sending::undelivered::clear_mark(cx, gift).map(drop)
+    super::sending::undelivered::clear_review_mark(cx, gift).map(drop)
 }
 
 /// Invalidates the pre-restore code of a gift that has got a new link and code, and ends its review for a lost link.
@@ -137,7 +137,7 @@ fn unindex_and_clear_hash(
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
 pub(super) fn may_have_been_sent(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.has_level_4() && is_unsent && (gift.restored_at != 0 || gift.restore_marks.is_some())
+    cx.has_feature_level_4() && is_unsent && (gift.restored_at != 0 || gift.restore_marks.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,

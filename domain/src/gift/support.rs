@@ -25,7 +25,7 @@ const RESEND_WINDOW: Delay = Delay::from_days(1);
 
 /// The business of [`SupportCommand`]. It answers with the gift, without its link and code.
 #[derive(Clone, Copy, Debug)]
-pub struct Support;
+pub struct GiftSupportBusiness;
 
 /// A command of [`GiftSupportBusiness`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -59,14 +59,15 @@ pub enum SupportAction {
     CorrectPhone(PhoneCorrection),
 }
 
-impl Business for Support {
+impl Business for GiftSupportBusiness {
     const NUMBER: u32 = 13;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = SupportCommand;
     type Answer = Gift;
 
     fn apply(cx: &mut Context, command: SupportCommand) -> Result<CommandOutcome<Gift>, DomainError> {
-        let is_known = |kind: &SupportAction| cx.has_level_4() || !matches!(kind, SupportAction::CorrectPhone(_));
+        let is_known =
+            |kind: &SupportAction| cx.has_feature_level_4() || !matches!(kind, SupportAction::CorrectPhone(_));
         let Some(kind) = command.kind.filter(is_known) else {
             return Err(DomainError::Halt("a support command that this build does not know".to_owned()));
         };
@@ -160,7 +161,7 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     redirect::notify_link_revoked(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
     triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    undelivered::clear_mark(cx, gift)?;
+    undelivered::clear_review_mark(cx, gift)?;
     end_review(cx, gift)?;
     // The refund is taken from the ledger account `Delivered`, which has the money of sent gifts.
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)

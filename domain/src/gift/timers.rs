@@ -49,7 +49,7 @@ pub(crate) fn schedule_delivery_check(
     channel: Channel,
     provider_id: &str,
 ) -> Result<(), DomainError> {
-    if !cx.has_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
+    if !cx.has_feature_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
         return Ok(());
     }
     let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
@@ -72,7 +72,11 @@ pub(crate) fn schedule_delivery_check(
 
 /// Replaces the gift's timer with the first future reminder from index `first_index` on, or with the expiry if none is
 /// left.
-pub(super) fn schedule_lifetime_timer(cx: &mut Context, gift: &mut Gift, first_index: u32) -> Result<(), DomainError> {
+pub(super) fn schedule_reminder_or_expiry(
+    cx: &mut Context,
+    gift: &mut Gift,
+    first_index: u32,
+) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
     let upcoming = (0..).zip(&gift.remind_at).find(|(number, at)| *number >= first_index && **at > now);
     let (purpose, due, command) = match upcoming {
@@ -93,6 +97,7 @@ pub(super) fn schedule_lifetime_timer(cx: &mut Context, gift: &mut Gift, first_i
     // `u32::MAX` means that no reminder is left.
     gift.next_reminder_index = upcoming.map_or(u32::MAX, |(number, _)| number);
     triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    gift.lifetime_timer_id = triggers::schedule_internal(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
+    gift.lifetime_timer_id =
+        triggers::schedule_internal_command(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
     Ok(())
 }

@@ -15,9 +15,9 @@ const CHECK_SYMBOLS: &[u8; 37] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ*~$=U";
 /// The number of random bits.
 const RANDOM_BITS: u32 = 63;
 
-pub(super) fn encode(slot: u16, bits: u64) -> String {
-    let random = bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (slot % HASH_SLOT_COUNT) ^ slot_mask(random);
+pub(super) fn encode(hash_slot: u16, random_bits: u64) -> String {
+    let random = random_bits & ((1 << RANDOM_BITS) - 1);
+    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ slot_mask(random);
     let number = u128::from(random) << 12 | u128::from(masked_slot);
     let symbol_at = |position: usize| ALPHABET[(number >> (5 * position) & 31) as usize] as char;
     let mut text: String = (0..LENGTH - 1).rev().map(symbol_at).collect();

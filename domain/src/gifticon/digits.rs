@@ -13,9 +13,9 @@ pub(super) const LENGTH: usize = 20;
 /// The number of random bits. With the slot there are 63, and 2^63 has 19 digits.
 const RANDOM_BITS: u32 = 51;
 
-pub(super) fn encode(slot: u16, bits: u64) -> String {
-    let random = bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (slot % HASH_SLOT_COUNT) ^ slot_mask(random);
+pub(super) fn encode(hash_slot: u16, random_bits: u64) -> String {
+    let random = random_bits & ((1 << RANDOM_BITS) - 1);
+    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ slot_mask(random);
     let number = random << 12 | u64::from(masked_slot);
     let digits = format!("{number:019}");
     let check = damm_check_digit(digits.bytes().map(|byte| byte - b'0'));

@@ -123,7 +123,7 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
         return Ok(false);
     }
     let masked_name = mask::name(&addressee.name);
-    let holder = if cx.has_level_2() { notice.holder } else { 0 };
+    let holder = if cx.has_feature_level_2() { notice.holder } else { 0 };
     let news = notice.news;
     let at = cx.now().as_millis();
     record::append(

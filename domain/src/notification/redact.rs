@@ -63,13 +63,13 @@ pub(crate) fn redact(
         let unreadable = |_| DomainError::Halt(format!("the payload of {trigger_id} cannot be read"));
         let notice = Notice::decode(payload).map_err(unreadable)?;
         if notice.to.as_ref() == addressee
-            || must_still_be_sent(notification) && cx.has_trigger_ended(&trigger_id)? == Some(false)
+            || must_still_be_sent(notification) && cx.has_trigger_ended_or_is_dead(&trigger_id)? == Some(false)
         {
             let redacted = redact_notice(notice.clone(), current);
             has_changed |=
                 redacted != notice && cx.redact_trigger(&trigger_id, Bytes::from(redacted.encode_to_vec()))?;
         } else {
-            if cx.has_trigger_ended(&trigger_id)? == Some(false) || cx.is_dead_letter(&trigger_id)? {
+            if cx.has_trigger_ended_or_is_dead(&trigger_id)? == Some(false) || cx.is_dead_letter(&trigger_id)? {
                 notification.status = NotificationStatus::Obsolete.into();
                 notification.ended_at = cx.now().as_millis();
             }

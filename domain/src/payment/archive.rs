@@ -16,7 +16,7 @@ pub(crate) fn has_no_pending_work(cx: &Context, id: &str) -> Result<bool, Domain
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
     let is_queried = payment.may_still_be_captured
         && !payment.trigger_id.is_empty()
-        && cx.has_trigger_ended(&payment.trigger_id)? == Some(false);
+        && cx.has_trigger_ended_or_is_dead(&payment.trigger_id)? == Some(false);
     Ok(!payment.awaits_result() && !payment.owes_refund() && !is_queried)
 }
 
@@ -28,14 +28,14 @@ pub(crate) fn archive_and_delete<'a>(
     mut events: impl Iterator<Item = &'a str>,
 ) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    if cx.has_level_3()
+    if cx.has_feature_level_3()
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
         let Payment { refund, refunded_at, partial_refund_number: part, partially_refunded_won: parts_won, .. } =
             payment;
         let refunded_manually = payment.refunded_manually
-            || cx.has_level_4() && events.any(|event| event.contains(MANUAL_REFUND_EVENT_TEXT));
+            || cx.has_feature_level_4() && events.any(|event| event.contains(MANUAL_REFUND_EVENT_TEXT));
         let summary = Payment {
             provider,
             amount_won,

@@ -42,7 +42,7 @@ pub(super) fn may_confirm_again(
     hooks: &impl PaymentHooks,
     payment: &Payment,
 ) -> Result<bool, DomainError> {
-    if !cx.has_level_4() || !payment.has_trigger_for(Purpose::QueryPayment) {
+    if !cx.has_feature_level_4() || !payment.has_trigger_for(Purpose::QueryPayment) {
         return Ok(false);
     }
     Ok(hooks.awaits_payment_since(cx, &payment.id)?.is_some_and(|since| cx.now() < since.after(AUTHORIZATION_LIFETIME)))

@@ -115,7 +115,7 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
     // Update the index of gifts' UNKNOWN payments, which exists since feature level 3; orders keep their own. Only a
     // payment with status queries has ever been UNKNOWN.
-    if payment.status_query_count > 0 && cx.has_level_3() && subject::parse_order(&payment.id).is_none() {
+    if payment.status_query_count > 0 && cx.has_feature_level_3() && subject::parse_order(&payment.id).is_none() {
         let key = keys::gift_with_unknown_payment(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
     }

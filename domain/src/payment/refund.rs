@@ -78,7 +78,7 @@ pub(crate) fn request_partial_refund(
 /// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
 /// Some payments can only be refunded in full. If it returns true, the caller must request that refund.
 fn try_merge_into_full_refund(cx: &Context, payment: &mut Payment) -> bool {
-    let can_merge = cx.has_level_4() && payment.can_merge_refunds();
+    let can_merge = cx.has_feature_level_4() && payment.can_merge_refunds();
     if can_merge {
         payment.partial_refund_number = 0;
         payment.partial_refund_won = 0;
@@ -157,10 +157,10 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
         return Err(Refusal::invalid("part", "the number in the work that was done").into());
     }
     // A late report on a part says nothing about the full refund that has replaced it.
-    let is_current =
-        command.part == payment.partial_refund_number || payment.partial_refund_number == 0 && !cx.has_level_4();
+    let is_current = command.part == payment.partial_refund_number
+        || payment.partial_refund_number == 0 && !cx.has_feature_level_4();
     let awaits_result = payment.owes_refund() && is_current;
-    let record = match (awaits_result, command.outcome()) {
+    let gift_or_order = match (awaits_result, command.outcome()) {
         (_, RefundOutcome::Unspecified) => return Err(Refusal::invalid("outcome", "one of the outcomes").into()),
         (false, _) => return Ok(CommandOutcome::replayed(PaymentAnswer::new(payment, None))),
         (true, RefundOutcome::Done) => {
@@ -192,7 +192,7 @@ pub(crate) fn settle_refund<O: PaymentHooks>(
             hooks.request_review(cx, &payment.id, REJECTED_REASON)?
         }
     };
-    Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(record))))
+    Ok(CommandOutcome::applied(PaymentAnswer::new(payment, Some(gift_or_order))))
 }
 
 /// Fails a refund whose trigger became a dead letter. It needs manual review, as after a rejection.

@@ -65,7 +65,7 @@ pub struct SettlePayment {
 
 impl SettlePayment {
     /// The field number in [`Command`](crate::Command).
-    pub(crate) const NUMBER: u32 = 3;
+    pub(crate) const COMMAND_FIELD_NUMBER: u32 = 3;
 }
 
 /// Applies a provider's result, and passes it on to the gift or order. A payment is *open* until it is DONE or FAIL.
@@ -105,12 +105,12 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::Held)?;
             payment.state = PaymentState::Done.into();
-            if cx.has_level_4() {
+            if cx.has_feature_level_4() {
                 payment.whole_refund_only = command.whole_refund_only;
                 payment.refundable_until = command.refundable_until;
             }
             save(cx, &payment)?;
-            let refundable_until = if cx.has_level_2() { command.refundable_until } else { 0 };
+            let refundable_until = if cx.has_feature_level_2() { command.refundable_until } else { 0 };
             Some(hooks.handle_paid(cx, &mut payment, refundable_until)?)
         }
         // Refund a capture of the wrong amount. The `true` for `handle_unpaid` means that money was captured.

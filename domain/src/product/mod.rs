@@ -98,7 +98,7 @@ pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, Doma
 /// Validates the product in a command, and returns it as the feature level in force stores it.
 pub(crate) fn normalize_and_check(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
     let mut product = product.ok_or_else(|| Refusal::invalid("product", "present"))?;
-    if !cx.has_level_3() {
+    if !cx.has_feature_level_3() {
         // Older replicas do not know the field. The server never proposes it at this level.
         product.topic.clear();
     }

@@ -114,7 +114,7 @@ macro_rules! with_payment_hooks {
     ($apply:path, $cx:ident, $command:ident) => {
         match subject::parse_order(&$command.payment) {
             Some(_) => $apply($cx, &sale::OrderPaymentHooks, $command)?.into(),
-            None => $apply($cx, &gift::GiftPaymentOwner, $command)?.into(),
+            None => $apply($cx, &gift::GiftPaymentHooks, $command)?.into(),
         }
     };
 }
@@ -152,7 +152,7 @@ fn check_level_1_lengths(kind: &Kind) -> Result<(), Refusal> {
 /// Applies a command. Its stack frame is large, so callers must not inline it.
 #[inline(never)]
 pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> {
-    if !cx.has_level_2() {
+    if !cx.has_feature_level_2() {
         check_level_1_lengths(&kind)?;
     }
     // Only the executor that sends the gift and its current recipient may see its secret URL and code.
@@ -222,7 +222,7 @@ mod tests {
         let settle = payment::SettlePayment::default();
         let own = business::BusinessCommand { business: 1, command: "c".into() };
         assert_eq!(
-            stored::encode_command(payment::SettlePayment::NUMBER, &settle),
+            stored::encode_command(payment::SettlePayment::COMMAND_FIELD_NUMBER, &settle),
             logged(Kind::SettlePayment(settle))
         );
         assert_eq!(own.to_log_command(), logged(Kind::Business(own)));

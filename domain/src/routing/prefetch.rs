@@ -35,7 +35,7 @@ pub(crate) fn for_each_key_to_read(kind: &Kind, namespace: &str, mut prefetch_ke
         Kind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
         Kind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
         // The business lists its own keys, with `Business::prefetch_keys`.
-        Kind::Business(command) => registry::reads(command, namespace, &mut prefetch_key),
+        Kind::Business(command) => registry::visit_keys_to_read(command, namespace, &mut prefetch_key),
         _ => {}
     }
 }

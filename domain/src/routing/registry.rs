@@ -20,9 +20,9 @@ macro_rules! businesses {
         }
 
         /// Passes the keys that the command will read to `prefetch_key`.
-        pub(crate) fn reads(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+        pub(crate) fn visit_keys_to_read(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
             match envelope.business {
-                $(<$business>::NUMBER => reads_of::<$business>(envelope, namespace, prefetch_key),)+
+                $(<$business>::NUMBER => visit_keys_of_business::<$business>(envelope, namespace, prefetch_key),)+
                 _ => {}
             }
         }
@@ -41,12 +41,12 @@ businesses!(
     debounce::Debounces,
     series::SeriesBusiness,
     calendar::Calendars,
-    gift::Privacy,
+    gift::GiftPrivacyBusiness,
     gift::TimeZoneMoves,
     gift::IndexBackfill,
     gift::Level4Cleanup,
-    gift::prepared::Preparation,
-    gift::Support,
+    gift::prepared::PreparedGiftBusiness,
+    gift::GiftSupportBusiness,
     gift::GiftReturns,
     shifts::Shifts
 );
@@ -67,7 +67,11 @@ fn decode_and_apply<B: Business>(cx: &mut Context, command: Bytes) -> Result<Com
     Ok(outcome)
 }
 
-fn reads_of<B: Business>(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
+fn visit_keys_of_business<B: Business>(
+    envelope: &BusinessCommand,
+    namespace: &str,
+    prefetch_key: &mut dyn FnMut(Vec<u8>),
+) {
     // A command that cannot be decoded is ignored here, because `apply` returns the error.
     if let Ok(command) = B::Command::decode(envelope.command.clone()) {
         B::prefetch_keys(&command, namespace, prefetch_key);

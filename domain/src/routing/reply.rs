@@ -43,7 +43,7 @@ pub struct Reply {
     /// The decision whether a shop's terminal may go on with its attempt to look up a code. Too many failed attempts
     /// lock the terminal.
     #[prost(message, optional, tag = "10")]
-    pub terminal_verdict: Option<AttemptDecision>,
+    pub terminal_decision: Option<AttemptDecision>,
     /// The answer of a [`Business`], in its own schema.
     #[prost(bytes = "bytes", tag = "11")]
     pub business_answer: Bytes,
@@ -105,5 +105,5 @@ answers! {
     Gift: |gift| { gift: Some(gift) },
     (Gift, SendTurn): |(gift, turn)| { gift: Some(gift), turn: Some(turn) },
     Terminal: |terminal| { terminal: Some(terminal) },
-    (AttemptDecision, Option<Terminal>): |(verdict, known_terminal)| { terminal_verdict: Some(verdict), terminal: known_terminal },
+    (AttemptDecision, Option<Terminal>): |(verdict, known_terminal)| { terminal_decision: Some(verdict), terminal: known_terminal },
 }

@@ -18,7 +18,7 @@ pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, Stri
     let Some(parsed_id) = triggers::parse_id(trigger_id) else {
         return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
-    if parsed_id.purpose == Purpose::GiftEvent {
+    if parsed_id.purpose == Purpose::GiftOrSaleEvent {
         return Err("expected no result: an event cannot change its gift".to_owned());
     }
     let Some(subject) = gift_or_order_id(&result) else {
@@ -47,13 +47,17 @@ pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, Stri
 pub fn to_work_result(trigger_id: &str, result: Kind) -> Result<WorkResult, String> {
     let kind = validate_for_trigger(trigger_id, result)?;
     let was_not_reached = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
-    let business = Command { kind: Some(kind) }.encode_to_vec().into();
-    Ok(if was_not_reached { WorkResult::EndedWithoutEffect { business } } else { WorkResult::success(business) })
+    let business_command = Command { kind: Some(kind) }.encode_to_vec().into();
+    Ok(if was_not_reached {
+        WorkResult::EndedWithoutEffect { business: business_command }
+    } else {
+        WorkResult::success(business_command)
+    })
 }
 
 /// Turns the outcome of an order's approval trigger into the decision: success approves the order, and a permanent
 /// failure rejects it. A rejection is an ordinary result, so it leaves no dead letter. Other outcomes stay as they are.
-pub fn to_approval_decision(trigger_id: &str, work_result: WorkResult) -> WorkResult {
+pub fn convert_if_order_approval(trigger_id: &str, work_result: WorkResult) -> WorkResult {
     let Some(parsed_id) = triggers::parse_id(trigger_id).filter(|parsed_id| parsed_id.purpose == Purpose::ApproveOrder)
     else {
         return work_result;
@@ -115,7 +119,7 @@ mod tests {
             (&send, told(8), "only for notifications"),
             (&send, sent("h"), "about \"g\", got one about \"h\""),
             (&send, Kind::Cancel(Cancel { gift_id: "g".into(), ..Cancel::default() }), "another command"),
-            (&triggers::id("g", Purpose::GiftEvent, 9), sent("g"), "an event cannot change its gift"),
+            (&triggers::id("g", Purpose::GiftOrSaleEvent, 9), sent("g"), "an event cannot change its gift"),
             (&"mine".to_owned(), sent("g"), "expected no result"),
         ] {
             let error = validate_for_trigger(trigger, result).expect_err(expected);

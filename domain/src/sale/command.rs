@@ -219,7 +219,7 @@ pub struct MoveInLine {
     #[prost(string, tag = "2")]
     pub user: String,
     #[prost(enumeration = "LineAction", tag = "3")]
-    pub what: i32,
+    pub action: i32,
     /// The generation of the command that created the place; 0: the user's newest place.
     #[prost(uint64, tag = "4")]
     pub created_generation: u64,
@@ -409,7 +409,7 @@ pub struct ItemStock {
     pub counts: Option<ItemCounts>,
     /// Its seats that are held or sold through other price classes of its show.
     #[prost(uint32, tag = "3")]
-    pub taken_by_other_classes: u32,
+    pub taken_by_other_price_classes: u32,
 }
 
 impl ItemStock {
@@ -419,6 +419,6 @@ impl ItemStock {
         self.counts
             .as_ref()
             .map_or(stock, |counts| counts.free_units(stock))
-            .saturating_sub(self.taken_by_other_classes)
+            .saturating_sub(self.taken_by_other_price_classes)
     }
 }

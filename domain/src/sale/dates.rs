@@ -105,12 +105,12 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
     let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
     let have_dates_changed = dates(old) != dates(new);
     let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
-    new.dates_changed = cx.has_level_3() && (old.dates_changed || has_tickets && have_dates_changed);
+    new.dates_changed = cx.has_feature_level_3() && (old.dates_changed || has_tickets && have_dates_changed);
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their order completes. So a change affects
     // only the units that pending orders hold.
     let affected_units = if new.dates_changed { counts.sold_or_held_units() } else { counts.held };
-    if !cx.has_level_4() || !have_dates_changed || affected_units == 0 {
+    if !cx.has_feature_level_4() || !have_dates_changed || affected_units == 0 {
         return;
     }
     let last_excluded_order = old.last_provisional_order(cx.now());
@@ -127,7 +127,7 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
         starts_at: old.starts_at,
         fixed_expiry: old.voucher_expiry(Timestamp::MIN),
         valid_days: old.valid_days,
-        replaced_at: if cx.has_level_5() { cx.now().as_millis() } else { 0 },
+        replaced_at: if cx.has_feature_level_5() { cx.now().as_millis() } else { 0 },
         last_excluded_order,
     });
 }
@@ -150,7 +150,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
     if !item.dates_changed && !was_moved {
         return;
     }
-    let issued_at = if item.dates_changed { order.placed.max(order.paying_since) } else { order.placed };
+    let issued_at = if item.dates_changed { order.placed_at.max(order.paying_since) } else { order.placed_at };
     let issued_at = Timestamp::from_millis(issued_at);
     let latest_start = latest_start(item, order, issued_at);
     if item.starts_at != stored_start || latest_start > stored_start {
@@ -184,7 +184,7 @@ fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
 
 /// Removes from an order the part of [`apply_item_dates`] that nodes below feature level 4 would not store.
 pub(super) fn clear_latest_start_below_level_4(cx: &Context, order: &mut Order) {
-    if let Some(terms) = order.terms.as_mut().filter(|_| !cx.has_level_4()) {
+    if let Some(terms) = order.terms.as_mut().filter(|_| !cx.has_feature_level_4()) {
         terms.latest_start = 0;
     }
 }

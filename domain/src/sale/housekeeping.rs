@@ -113,11 +113,11 @@ fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping
 /// another batch, and true if the order was deleted or is kept.
 fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
-    let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed, u64::max);
+    let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed_at, u64::max);
     // The balance of an expired gift card can still be claimed.
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
-    let is_postponed = cx.has_level_4()
+    let is_postponed = cx.has_feature_level_4()
         && order.terms.as_ref().is_some_and(RefundTerms::is_postponed)
         && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.is_used());
     let keep_ms = if has_balance || is_postponed {

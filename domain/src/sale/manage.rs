@@ -5,7 +5,7 @@ use scheduler::domain::DomainError;
 use super::command::{Answer, CloseSale, ItemStock, OpenSale, PutSale};
 use super::record::{Item, ItemCounts, Sale, State};
 use super::seating::storage_names;
-use super::validate::{check_sale, check_valid_until_close, needs_level_4};
+use super::validate::{check_sale, check_vouchers_outlast_sale, needs_level_4};
 use super::{dates, housekeeping, read, sold_out};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -16,10 +16,11 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
-    if !cx.has_level_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section()) {
+    if !cx.has_feature_level_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section())
+    {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
-    if !cx.has_level_4() && needs_level_4(&sale, &items) {
+    if !cx.has_feature_level_4() && needs_level_4(&sale, &items) {
         return Err(Refusal::invalid("sale", "no settings of release 0.4.0 before feature level 4").into());
     }
     items.sort_by(|one, other| one.id.cmp(&other.id));
@@ -38,7 +39,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         let old = stored_items.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
         dates::record_change(cx, old, new, stored_version + 1);
     }
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         // Chooses the name under which each item's seats and per-user unit counts are stored.
         storage_names::assign(&mut items, stored_items);
     }
@@ -82,7 +83,7 @@ fn reconcile_stored_items(
         let counts = old.counts.clone().unwrap_or_default();
         // Items that are price classes of one performance name the same *show*. Once an item has orders, it can still
         // get a show, from feature level 4 on, but cannot change it.
-        let is_show_fixed = counts.orders > 0 && !(cx.has_level_4() && item.show.is_empty());
+        let is_show_fixed = counts.orders > 0 && !(cx.has_feature_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             Some(new) if new.stock < counts.sold_or_held_units() => {
                 return Err(stock_too_small_error(&item.id, &counts).into());
@@ -150,7 +151,7 @@ pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome
     }
     if command.closes_at != 0 {
         for item in read::items(cx, cx.namespace(), &sale.id)? {
-            check_valid_until_close(sale.closes_at, &item, "closes_at")?;
+            check_vouchers_outlast_sale(sale.closes_at, &item, "closes_at")?;
         }
     }
     save_if_changed(cx, &before, sale)

@@ -99,7 +99,7 @@ impl Business for Sales {
                 housekeeping::run_batch(cx, manage::find_sale(cx, &command.sale)?, command)
                     .map(|()| CommandOutcome::default())
             }
-            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_level_3() => {
+            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_feature_level_3() => {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }
             Some(Kind::DecideOrder(command)) => ordering::approval::apply_decision(cx, command),

@@ -25,10 +25,10 @@ pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<Ite
         stocks.push(ItemStock {
             item: Some(item),
             counts: Some(counts.unwrap_or_default()),
-            taken_by_other_classes: 0,
+            taken_by_other_price_classes: 0,
         });
     }
-    show::set_taken_by_other_classes(&mut stocks);
+    show::set_taken_by_other_price_classes(&mut stocks);
     Ok(stocks)
 }
 

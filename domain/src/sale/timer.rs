@@ -19,5 +19,5 @@ pub(super) fn schedule(
     kind: Kind,
 ) -> Result<String, DomainError> {
     let payload = BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) }).to_log_command();
-    triggers::schedule_internal(cx, subject, purpose, Timestamp::from_millis(due), payload)
+    triggers::schedule_internal_command(cx, subject, purpose, Timestamp::from_millis(due), payload)
 }

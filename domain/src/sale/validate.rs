@@ -89,7 +89,7 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     require(has_one_validity, &field("valid_until"), || {
         "either valid_days or a moment until which vouchers are valid".into()
     })?;
-    check_valid_until_close(sale.closes_at, item, &field("valid_until"))?;
+    check_vouchers_outlast_sale(sale.closes_at, item, &field("valid_until"))?;
     let won = item.price_won;
     let hold_ms = item.pay_within;
     require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
@@ -209,7 +209,7 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
 }
 
 /// Rejects a closing time that would allow vouchers to be issued after their expiry.
-pub(super) fn check_valid_until_close(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
+pub(super) fn check_vouchers_outlast_sale(closes_at: u64, item: &Item, field: &str) -> Result<(), Refusal> {
     let is_usable = item.valid_until == 0 || item.valid_until >= closes_at;
     require(is_usable, field, || format!("vouchers of {:?} to be valid at least until the sale closes", item.id))
 }

@@ -18,7 +18,7 @@ pub const SKIPS_BEFORE_WARNING: u32 = 3;
 
 /// Counts an occurrence that the overlap policy has skipped.
 pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    if !cx.has_level_3() {
+    if !cx.has_feature_level_3() {
         return Ok(());
     }
     series.skipped_in_a_row = series.skipped_in_a_row.saturating_add(1);
@@ -38,7 +38,10 @@ pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), D
 
 /// Calls `visit` with the namespace and the record of every active series that keeps skipping, and whose work has
 /// still not ended.
-pub fn for_each_skipping(rows: &dyn Read, mut visit: impl FnMut(&str, Series)) -> Result<(), StoreError> {
+pub fn for_each_series_that_keeps_skipping(
+    rows: &dyn Read,
+    mut visit: impl FnMut(&str, Series),
+) -> Result<(), StoreError> {
     let mut series_ids = Vec::new();
     rows.scan(&[keys::SERIES_SKIPPING], &[keys::SERIES_SKIPPING + 1], &mut |key, id| {
         series_ids.push((keys::namespace_of(key), String::from_utf8_lossy(id).into_owned()));

@@ -24,7 +24,7 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
-    if !cx.has_level_3() && !tag_id::is_valid_before_level_3(id) {
+    if !cx.has_feature_level_3() && !tag_id::is_valid_before_level_3(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -40,7 +40,8 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
     if is_new || series.settings.rule != put.settings.rule {
         let field = format!("series.{}", put.settings.rule.schedule_field_name());
         let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
-        let keeps_dates = cx.has_level_3() && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
+        let keeps_dates =
+            cx.has_feature_level_3() && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
         // without knowing the progress of the series.
         let is_next_usable =

@@ -32,7 +32,7 @@ mod verify;
 mod work;
 
 pub use command::{Advance, Answer, Command, Exclude, Kind, MoveNextDate, Put, Resume, RunNow};
-pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_skipping};
+pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
@@ -78,7 +78,7 @@ impl Business for SeriesBusiness {
             Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
             Some(Kind::Delete(())) => manage::delete(cx, id),
             Some(Kind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
-            Some(Kind::RunNow(command)) if cx.has_level_3() => run_now::run_now(cx, id, command),
+            Some(Kind::RunNow(command)) if cx.has_feature_level_3() => run_now::run_now(cx, id, command),
             Some(Kind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }

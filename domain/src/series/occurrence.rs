@@ -22,8 +22,8 @@ const DAY_CHARS: usize = 10;
 
 /// Applies the dates that the leader calculated. This is never rejected, because the series would be left without a
 /// timer.
-pub(super) fn apply_advance(cx: &mut Context, id: &str, occur: Advance) -> Result<(), DomainError> {
-    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == occur.timer_id) else {
+pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Result<(), DomainError> {
+    let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == advance.timer_id) else {
         return Ok(());
     };
     let now = cx.now().as_millis();
@@ -36,9 +36,9 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, occur: Advance) -> Resul
         }
         State::Ended => remove_at,
         // The dates were calculated from outdated data. A timer that is due at once makes the leader calculate again.
-        State::Active if series.revision != occur.revision => now,
-        State::Active if have_calendars_changed(cx, &series.settings.rule, occur.calendar_change_count)? => now,
-        State::Active => handle_dates(cx, &mut series, occur)?,
+        State::Active if series.revision != advance.revision => now,
+        State::Active if have_calendars_changed(cx, &series.settings.rule, advance.calendar_change_count)? => now,
+        State::Active => handle_dates(cx, &mut series, advance)?,
     };
     timer::schedule(cx, &mut series, due)?;
     save(cx, &series)
@@ -108,7 +108,7 @@ pub(super) fn can_start_work(cx: &Context, series: &Series) -> Result<bool, Doma
         return Ok(true);
     }
     // `None` means that the trigger is no longer stored, so it has ended too.
-    Ok(cx.has_trigger_ended(&series.latest_work_id)? != Some(false))
+    Ok(cx.has_trigger_ended_or_is_dead(&series.latest_work_id)? != Some(false))
 }
 
 /// Returns when to check next whether the work has ended: the longer it has taken, the less often.
@@ -133,7 +133,7 @@ fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), D
     let mut work = work_schedule_command(cx.namespace(), series, &date);
     // The work's id contains the local time, which can come a second time after a change of the zone. Make the id
     // unique then.
-    if cx.has_trigger_ended(&work.id)?.is_some() {
+    if cx.has_trigger_ended_or_is_dead(&work.id)?.is_some() {
         work.id = format!("{}~{}", work.id, cx.generation().number());
     }
     let id = work.id.clone();

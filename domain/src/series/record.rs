@@ -162,7 +162,7 @@ pub struct DaysOff {
     pub calendars: Vec<String>,
     /// A bit for each weekday. The lowest is Monday.
     #[prost(uint32, tag = "2")]
-    pub weekend: u32,
+    pub weekend_bits: u32,
     /// The number of the public `DayOff`.
     #[prost(int32, tag = "3")]
     pub policy: i32,

@@ -38,7 +38,7 @@ fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, D
     if occurrence::can_start_work(cx, series)? {
         let work = work_schedule_command(cx.namespace(), series, &date);
         series.latest_work_id.clone_from(&work.id);
-        cx.schedule_for_caller(work)?;
+        cx.schedule_in_caller_topic(work)?;
         consecutive_skips::reset_count(cx, series)?;
         return Ok(RunResult::Started);
     }

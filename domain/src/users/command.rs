@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::record::{Password, Session, User};
+use super::record::{PasswordHash, Session, User};
 
 /// A command about one user.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -28,7 +28,7 @@ pub enum Kind {
     LogOut(Bytes),
     /// Replaces the password and ends all sessions.
     #[prost(message, tag = "5")]
-    SetPassword(Password),
+    SetPassword(PasswordHash),
     /// Blocks or unblocks the user.
     #[prost(message, tag = "6")]
     Block(Block),
@@ -40,7 +40,7 @@ pub enum Kind {
     EraseGifts(u64),
     /// Records that a pass over the erased user's gifts has covered every partition. The value is the pass's due time.
     #[prost(uint64, tag = "9")]
-    EndPass(u64),
+    FinishErasurePass(u64),
 }
 
 /// Creates a user with a first session.
@@ -51,7 +51,7 @@ pub struct SignUp {
     pub login_hash: Bytes,
     /// Absent if the user has no password.
     #[prost(message, optional, tag = "2")]
-    pub password: Option<Password>,
+    pub password: Option<PasswordHash>,
     /// The first session.
     #[prost(message, required, tag = "3")]
     pub session: Session,
@@ -65,7 +65,7 @@ pub struct LogIn {
     pub session: Session,
     /// The stored hash that the password was compared with. Absent if a service opens the session without a password.
     #[prost(message, optional, tag = "2")]
-    pub verified_password: Option<Password>,
+    pub verified_password: Option<PasswordHash>,
 }
 
 /// Blocks or unblocks a user.

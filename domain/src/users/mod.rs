@@ -15,7 +15,7 @@ use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
 pub use command::{Answer, Block, Command, Kind, LogIn, SignUp};
-pub use record::{Erasure, Password, Session, User};
+pub use record::{Erasure, PasswordHash, Session, User};
 
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -52,8 +52,10 @@ impl Business for Users {
             Kind::SetPassword(password) => answer.user = update(cx, &id, |user| set_password(user, password))?,
             Kind::Block(command) => answer.user = update(cx, &id, |user| set_blocked(user, command))?,
             Kind::Erase(()) => erase(cx, id)?,
-            Kind::EraseGifts(before) => answer.erase_gifts_cursor = gift::erase_sender_from_gifts(cx, &id, before)?,
-            Kind::EndPass(due) => end_erasure_pass(cx, &id, due)?,
+            Kind::EraseGifts(before_generation) => {
+                answer.erase_gifts_cursor = gift::erase_sender_from_gifts(cx, &id, before_generation)?
+            }
+            Kind::FinishErasurePass(due) => end_erasure_pass(cx, &id, due)?,
         }
         Ok(CommandOutcome::applied(answer))
     }
@@ -134,7 +136,7 @@ fn open_session(cx: &mut Context, mut user: User, session: Session) -> Result<Us
 }
 
 /// Replaces the password, and ends all sessions.
-fn set_password(user: &mut User, password: Password) {
+fn set_password(user: &mut User, password: PasswordHash) {
     user.password = Some(password);
     user.sessions.clear();
 }

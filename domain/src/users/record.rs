@@ -14,7 +14,7 @@ pub struct User {
     pub login_hash: Bytes,
     /// Without a password, only a service can open sessions for the user.
     #[prost(message, optional, tag = "3")]
-    pub password: Option<Password>,
+    pub password: Option<PasswordHash>,
     /// The time of the sign-up.
     #[prost(uint64, tag = "4")]
     pub created_at: u64,
@@ -38,7 +38,7 @@ impl User {
 
 /// An Argon2id hash (version 1.3, parallelism 1).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Password {
+pub struct PasswordHash {
     #[prost(bytes = "bytes", tag = "1")]
     pub salt: Bytes,
     /// The hash of the password in Unicode form NFC.

@@ -40,7 +40,7 @@ impl Business for Wallets {
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let is_operator_debit = matches!(command.kind(), Kind::Correction | Kind::Payout);
-        if is_operator_debit && !cx.has_level_3() {
+        if is_operator_debit && !cx.has_feature_level_3() {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
         check_command(&command)?;
@@ -163,7 +163,7 @@ fn update_balance(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) ->
         wallet.recent_movements.remove(0);
     }
     wallet.recent_movements.push(movement.clone());
-    if cx.has_level_3() {
+    if cx.has_feature_level_3() {
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)

@@ -126,10 +126,10 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
             world.told();
         }
         let find = world.wait_for(Purpose::CheckSend);
-        world.done(&find, Some(resolve_send(SendCheckResult::Nothing)));
+        world.done(&find, Some(resolve_send(SendCheckResult::Unknown)));
         let expected = if waits { vec![NotificationKind::Attention] } else { vec![] };
         assert_eq!((world.gift("g1").needs_review, world.told()), (waits, expected), "{level} {accepted}");
-        assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("a repeat").replayed);
+        assert!(world.ask(resolve_send(SendCheckResult::Unknown)).expect("a repeat").replayed);
         // The message arrives after all.
         world.ask(accept).expect("accepted");
         assert!(!world.gift("g1").needs_review);
@@ -143,10 +143,10 @@ fn only_the_message_to_the_current_holder_starts_a_review() {
     world
         .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
         .expect("transferred");
-    assert!(world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the first holder").replayed);
+    assert!(world.ask(resolve_send(SendCheckResult::Unknown)).expect("about the first holder").replayed);
     let news = world.notify();
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
-    world.ask(resolve_send(SendCheckResult::Nothing)).expect("about the second holder");
+    world.ask(resolve_send(SendCheckResult::Unknown)).expect("about the second holder");
     assert!(world.gift("g1").needs_review);
 }
 
@@ -256,7 +256,7 @@ fn a_gift_that_has_arrived_stays_arrived() {
     let failures: [fn(&mut World); 3] = [
         fail_a_resend,
         |world| drop(world.ask(resolve_send(SendCheckResult::NotSent)).expect("a late report")),
-        |world| drop(world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check")),
+        |world| drop(world.ask(resolve_send(SendCheckResult::Unknown)).expect("the last check")),
     ];
     for arrive in [accept, confirm] {
         for fail in failures {
@@ -295,7 +295,7 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
     assert!(!world.gift("g1").needs_review);
 
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
-    world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check");
+    world.ask(resolve_send(SendCheckResult::Unknown)).expect("the last check");
     world.told();
     redirect(&mut world).expect("unconfirmed");
     let mut news = world.told();
@@ -304,7 +304,7 @@ fn only_a_gift_whose_messages_all_failed_or_stayed_unconfirmed_is_redirected() {
 
     // A resend that was rejected after the last check changes nothing about that.
     let mut world = taken_for(FEATURE_LEVEL, mistyped());
-    world.ask(resolve_send(SendCheckResult::Nothing)).expect("the last check");
+    world.ask(resolve_send(SendCheckResult::Unknown)).expect("the last check");
     world.told();
     fail_a_resend(&mut world);
     redirect(&mut world).expect("unconfirmed");

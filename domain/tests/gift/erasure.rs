@@ -1,8 +1,9 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
 use domain::gift::{
-    self, Accept, BeginSend, Cancel, Edit, Level4Cleanup, Party, PersonToErase, Privacy, PrivacyAction, PrivacyCommand,
-    Redeem, Reserve, SendAttempt, State, Support, SupportAction, SupportCommand, Transfer,
+    self, Accept, BeginSend, Cancel, Edit, GiftPrivacyBusiness, GiftSupportBusiness, Level4Cleanup, Party,
+    PersonIdentifier, PrivacyAction, PrivacyCommand, Redeem, Reserve, SendAttempt, State, SupportAction,
+    SupportCommand, Transfer,
 };
 use domain::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
 use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
@@ -58,17 +59,18 @@ fn assert_gone(world: &World, person: &Party) {
 }
 
 /// Erases a person as a leader does, and returns the gifts that it found.
-fn erase(world: &mut World, person: &PersonToErase) -> Vec<String> {
+fn erase(world: &mut World, person: &PersonIdentifier) -> Vec<String> {
     let (gifts, next) = person.find_gifts(&world.store, SHOP, "").expect("read");
     assert_eq!(next, None);
     for recipient in [true, false] {
         let erase = person.erase_command(&world.store, SHOP, &gifts, recipient).expect("read");
-        let command = BusinessCommand::wrap::<Privacy>(&PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) });
+        let command =
+            BusinessCommand::wrap::<GiftPrivacyBusiness>(&PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) });
         assert!(
             world
                 .ask(Kind::Business(command))
                 .expect("applied")
-                .decode_business_answer::<Privacy>()
+                .decode_business_answer::<GiftPrivacyBusiness>()
                 .expect("an answer")
                 .answer
         );
@@ -95,7 +97,7 @@ fn send(world: &mut World) {
 
 fn resend(world: &mut World) -> Work {
     let command = SupportCommand { gift_id: "g1".into(), kind: Some(SupportAction::Resend(())), ..Default::default() };
-    world.ask(Kind::Business(BusinessCommand::wrap::<Support>(&command))).expect("resent");
+    world.ask(Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))).expect("resent");
     let newest = world.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
     newest.max_by_key(|work| work.generation).expect("a notification")
 }
@@ -136,7 +138,7 @@ fn redeem(world: &mut World) {
 fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    erase(&mut world, &PersonToErase::Id(ann().id));
+    erase(&mut world, &PersonIdentifier::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()));
     send(&mut world);
     assert_gone(&world, &ann());
@@ -148,7 +150,7 @@ fn a_sender_who_was_erased_before_the_gift_was_sent_goes_when_it_is_sent() {
 #[test]
 fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_link() {
     let mut world = busy(FEATURE_LEVEL);
-    erase(&mut world, &PersonToErase::Email(ann().email));
+    erase(&mut world, &PersonIdentifier::Email(ann().email));
     assert_gone(&world, &ann());
     let to_bob = world.news().into_iter().find(|notice| notice.to.is_some()).expect("the link");
     assert_eq!((to_bob.to, to_bob.sender_name.as_str()), (Some(bob()), "탈퇴한 회원"));
@@ -159,7 +161,7 @@ fn an_erased_sender_leaves_the_notifications_and_the_recipient_still_gets_the_li
 #[test]
 fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
     let mut world = busy(FEATURE_LEVEL);
-    erase(&mut world, &PersonToErase::Phone(bob().phone));
+    erase(&mut world, &PersonIdentifier::Phone(bob().phone));
     assert_eq!(world.gift("g1").recipient, Some(bob()));
     world.pass_to(world.gift("g1").expires_at);
     world.ask(Kind::Expire(gift::Expire { gift_id: "g1".into() })).expect("expired");
@@ -188,7 +190,7 @@ fn an_erased_sender_is_still_asked_to_forward_the_link() {
     for is_delivered in [true, false] {
         let mut world = World::default();
         pay(&mut world, "g1", ann(), Party::default());
-        erase(&mut world, &PersonToErase::Phone(ann().phone));
+        erase(&mut world, &PersonIdentifier::Phone(ann().phone));
         send(&mut world);
         let work = world.notify();
         assert_eq!((work.notice().news(), work.notice().to), (NotificationKind::PassOn, Some(ann())));
@@ -204,7 +206,7 @@ fn an_erased_sender_is_still_asked_to_forward_the_link() {
 
 #[test]
 fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
-    for person in [PersonToErase::Phone(bob().phone), PersonToErase::Email(bob().email)] {
+    for person in [PersonIdentifier::Phone(bob().phone), PersonIdentifier::Email(bob().email)] {
         let mut world = World::default();
         let as_sender = || Party { id: "u2".into(), ..bob() };
         for (id, sender, recipient) in
@@ -232,10 +234,10 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
     let by_id = Party { id: "u2".into(), name: bob().name, ..Party::default() };
     for level in [LEVEL_0_3, FEATURE_LEVEL] {
         for (recipient, person) in [
-            (by_kakao.clone(), PersonToErase::Phone(bob().phone)),
-            (bob(), PersonToErase::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
-            (by_id.clone(), PersonToErase::Id("u2".into())),
-            (by_id.clone(), PersonToErase::RecipientId("u2".into())),
+            (by_kakao.clone(), PersonIdentifier::Phone(bob().phone)),
+            (bob(), PersonIdentifier::Kakao("ryan".into(), Some(by_kakao.kakao.clone()))),
+            (by_id.clone(), PersonIdentifier::Id("u2".into())),
+            (by_id.clone(), PersonIdentifier::RecipientId("u2".into())),
         ] {
             let mut world = World::at_level(level);
             pay(&mut world, "g1", ann(), recipient);
@@ -269,7 +271,7 @@ fn the_pages_of_an_id_have_every_gift_once() {
     world.entry((0..240).map(reservation).collect());
     let (mut ids, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
-        let (gifts, rest) = PersonToErase::Id(ann().id).find_gifts(&world.store, SHOP, &after).expect("read");
+        let (gifts, rest) = PersonIdentifier::Id(ann().id).find_gifts(&world.store, SHOP, &after).expect("read");
         assert!(gifts.len() <= gift::ERASE_GIFTS_MAX);
         ids.extend(gifts.into_iter().map(|gift| gift.id));
         next = rest;
@@ -286,7 +288,7 @@ fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
     for (to, is_kept) in [(eve(), true), (same_phone, false)] {
         let mut world = World::default();
         pay(&mut world, "g1", ann(), bob());
-        erase(&mut world, &PersonToErase::Phone(bob().phone));
+        erase(&mut world, &PersonIdentifier::Phone(bob().phone));
         let edit = Edit { gift_id: "g1".into(), recipient: Some(to.clone()), ..Edit::default() };
         world.ask(Kind::Edit(edit)).expect("edited");
         send(&mut world);
@@ -306,7 +308,7 @@ fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let refused = SettleRefund { payment, outcome: RefundOutcome::Refused.into(), error, ..SettleRefund::default() };
     let work = world.wait_for(Purpose::Refund);
     world.done(&work, Some(Kind::SettleRefund(refused)));
-    erase(&mut world, &PersonToErase::Id(ann().id));
+    erase(&mut world, &PersonIdentifier::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()), "the operator must reach the sender");
     let note = format!("paid to the account of {}", ann().name);
     world.ask(Kind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
@@ -323,7 +325,7 @@ fn a_notification_that_was_completed_in_a_run_loses_its_payload() {
     assert_eq!(world.news(), []);
     world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
     assert_gone(&world, &bob());
-    erase(&mut world, &PersonToErase::Id(ann().id));
+    erase(&mut world, &PersonIdentifier::Id(ann().id));
     send(&mut world);
     assert_gone(&world, &ann());
 }
@@ -350,7 +352,7 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
         resend(&mut world);
         world.told();
     }
-    erase(&mut world, &PersonToErase::Id(ann().id));
+    erase(&mut world, &PersonIdentifier::Id(ann().id));
     assert_gone(&world, &ann());
 }
 
@@ -358,12 +360,12 @@ fn a_dead_letter_does_not_outlive_its_place_in_the_list_of_notifications() {
 fn the_cleanup_completes_the_erasures_of_level_3() {
     type Story = fn(&mut World);
     let stories: [(Story, Party); 3] = [
-        (|world| _ = erase(world, &PersonToErase::Id(ann().id)), ann()),
+        (|world| _ = erase(world, &PersonIdentifier::Id(ann().id)), ann()),
         (transfer, bob()),
         (
             |world| {
                 redeem(world);
-                erase(world, &PersonToErase::Phone(bob().phone));
+                erase(world, &PersonIdentifier::Phone(bob().phone));
             },
             bob(),
         ),

@@ -35,7 +35,7 @@ fn in_review(level: u32) -> World {
     let work = world.work(Purpose::Send);
     world.done(&work, Some(Kind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..Default::default() })));
     let find = world.wait_for(Purpose::CheckSend);
-    world.done(&find, Some(report(SendCheckResult::Nothing, 0)));
+    world.done(&find, Some(report(SendCheckResult::Unknown, 0)));
     assert!(world.told().contains(&NotificationKind::Attention));
     world
 }

@@ -70,7 +70,7 @@ fn gift() -> Gift {
         recent_requests: vec![Bytes::from(vec![5; 17])],
         version: 7,
         created_generation: 8,
-        created: 9,
+        created_at: 9,
         reservation_fingerprint: 10,
         send_trigger_id: "s".into(),
         lifetime_timer_id: "c".into(),
@@ -370,7 +370,7 @@ fn golden_bytes_survive_a_round_trip() {
     let shop = Shop { id: shop, name: "종로점".into(), version: 2, terminal_count: 3 };
     record(&mut golden, "shop", shop.clone());
     let verdict = Some(AttemptDecision { kind: 1, attempt_number: 4_097, locks_terminal: true });
-    let reply = Reply { shop: Some(shop), terminal: Some(terminal), terminal_verdict: verdict, ..Reply::default() };
+    let reply = Reply { shop: Some(shop), terminal: Some(terminal), terminal_decision: verdict, ..Reply::default() };
     message(&mut golden, "reply-of-shop", reply);
     let notification = Notification {
         trigger_number: 4_097,

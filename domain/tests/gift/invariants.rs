@@ -133,7 +133,7 @@ fn events(earlier: &MemoryStore, store: &MemoryStore) {
         };
         let is_new = |view: &&TriggerView| {
             let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
-            named.purpose == Purpose::GiftEvent
+            named.purpose == Purpose::GiftOrSaleEvent
                 && named.subject == *id
                 && read::get(earlier, SHOP, &view.id) == Ok(None)
         };
@@ -191,7 +191,7 @@ fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
     for (id, row) in &prepared {
         let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
-        assert_eq!(row.begin_entry.is_none(), row.version == gift.version, "{id}");
+        assert_eq!(row.first_turn_entry.is_none(), row.version == gift.version, "{id}");
     }
     let waiting = domain::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
     let sent = prepared.iter().filter(|(_, row)| row.sent_entry.is_some()).map(|(id, row)| (row.version, id.clone()));
@@ -354,7 +354,7 @@ fn progress(
         assert!(moved || gift.needs_review, "{id} is stuck in {:?}: {own:?}", gift.state());
         // Notifications, delivery checks and events grow with the channels and changes, so they are not limited here.
         let waiting = |(purpose, state): &&(Purpose, Outcome)| {
-            !matches!(purpose, Purpose::Notify | Purpose::CheckSend | Purpose::GiftEvent)
+            !matches!(purpose, Purpose::Notify | Purpose::CheckSend | Purpose::GiftOrSaleEvent)
                 && *state == Outcome::Scheduled
         };
         assert!(own.iter().filter(waiting).count() <= 2, "{id} holds {own:?}");

@@ -88,10 +88,10 @@ fn sending_reads_no_row_alone() {
     };
     let prepare = gifts.map(|id| Prepare { gift_id: id.into(), secrets: Some(world.draw()) }).to_vec();
     let prepared = |command| vec![business(crate::prepared::kind(command))];
-    assert_eq!(single(&mut world, prepared(prepared::Command { prepare, ..Default::default() })), 0);
+    assert_eq!(single(&mut world, prepared(prepared::Command { gifts_to_prepare: prepare, ..Default::default() })), 0);
     world.pass_to(send_at[1]);
     let begin = gifts.map(|id| crate::prepared::begin_command(&world, id, world.gift(id).version)).to_vec();
-    assert_eq!(single(&mut world, prepared(prepared::Command { begin, ..Default::default() })), 0);
+    assert_eq!(single(&mut world, prepared(prepared::Command { turns_to_begin: begin, ..Default::default() })), 0);
     let usual = vec![business(Kind::BeginSend(world.begin_send("unprepared", 1)))];
     assert_eq!(single(&mut world, usual), 0);
     let works: Vec<Work> = world.fired().into_iter().filter(|work| !work.id.contains("unprepared")).collect();
@@ -103,6 +103,6 @@ fn sending_reads_no_row_alone() {
     let done = works.iter().map(report).collect();
     assert_eq!(single(&mut world, done), 0);
     let settle = gifts.map(str::to_owned).to_vec();
-    assert_eq!(single(&mut world, prepared(prepared::Command { settle, ..Default::default() })), 0);
+    assert_eq!(single(&mut world, prepared(prepared::Command { gift_ids_to_settle: settle, ..Default::default() })), 0);
     assert_eq!((gifts.map(|id| world.state(id)), world.news().len()), ([State::Sent; 2], 2));
 }

@@ -1,9 +1,9 @@
 //! Prepared gifts must behave like all others, except that what follows their sending may come later.
 
 use bytes::Bytes;
-use domain::gift::prepared::{self, BeginFirstTurn, Command, Preparation, Prepare, PreparedGift};
+use domain::gift::prepared::{self, BeginFirstTurn, Command, Prepare, PreparedGift, PreparedGiftBusiness};
 use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem, SendLater, SendTurn, State};
-use domain::gift::{Privacy, PrivacyAction, PrivacyCommand};
+use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 use domain::notification::{Channel, NotificationKind};
 use domain::triggers::Purpose;
 use domain::{BusinessCommand, Kind, Reason, keys, recovery};
@@ -19,18 +19,23 @@ use crate::world::*;
 const PRICE_WON: i64 = PRICE as i64;
 
 pub fn kind(command: Command) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<Preparation>(&command))
+    Kind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(&command))
 }
 
 fn ask(world: &mut World, command: Command) -> prepared::Answer {
-    world.ask(kind(command)).expect("applied").decode_business_answer::<Preparation>().expect("an answer").answer
+    world
+        .ask(kind(command))
+        .expect("applied")
+        .decode_business_answer::<PreparedGiftBusiness>()
+        .expect("an answer")
+        .answer
 }
 
 fn prepare(world: &mut World, id: &str, draw_number: u64) {
     ask(
         world,
         Command {
-            prepare: vec![Prepare { gift_id: id.into(), secrets: Some(draw(draw_number)) }],
+            gifts_to_prepare: vec![Prepare { gift_id: id.into(), secrets: Some(draw(draw_number)) }],
             ..Command::default()
         },
     );
@@ -44,12 +49,18 @@ pub fn begin_command(world: &World, id: &str, version: u64) -> BeginFirstTurn {
 
 pub fn begin(world: &mut World, id: &str) -> Option<SendTurn> {
     let begin = vec![begin_command(world, id, world.gift(id).version)];
-    ask(world, Command { begin, ..Command::default() }).granted.first().map(prepared::GrantedTurn::to_send_turn)
+    ask(world, Command { turns_to_begin: begin, ..Command::default() })
+        .granted
+        .first()
+        .map(prepared::GrantedTurn::to_send_turn)
 }
 
 pub fn settle_all(world: &mut World) {
     let waiting = prepared::list_unsettled(&world.store, 0, 100).expect("read");
-    ask(world, Command { settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(), ..Command::default() });
+    ask(
+        world,
+        Command { gift_ids_to_settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(), ..Command::default() },
+    );
 }
 
 fn is_prepared(world: &World, id: &str) -> bool {
@@ -130,8 +141,10 @@ fn the_first_turn_is_granted_once_when_due_and_for_the_version_that_was_read() {
     let stale = BeginFirstTurn { expected_version: good.expected_version - 1, ..good.clone() };
     let expired = BeginFirstTurn { expires_at: world.now, ..good.clone() };
     let unknown = BeginFirstTurn { gift_id: "g2".into(), ..good.clone() };
-    let answer =
-        ask(&mut world, Command { begin: vec![stale, expired, unknown, good.clone(), good], ..Command::default() });
+    let answer = ask(
+        &mut world,
+        Command { turns_to_begin: vec![stale, expired, unknown, good.clone(), good], ..Command::default() },
+    );
     assert_eq!(
         answer.granted.iter().map(|one| (one.request_index, one.link.clone())).collect::<Vec<_>>(),
         [(3, draw(1).link)]
@@ -165,7 +178,7 @@ fn a_recipient_does_not_wait_for_settling() {
     let mut world = sent_unsettled();
     world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     assert_eq!(prepared::list_unsettled(&world.store, 0, 9), Ok(vec![]));
-    ask(&mut world, Command { settle: vec!["g1".into()], ..Command::default() });
+    ask(&mut world, Command { gift_ids_to_settle: vec!["g1".into()], ..Command::default() });
     assert_eq!(
         (world.state("g1"), world.told()),
         (State::Accepted, vec![NotificationKind::Sent, NotificationKind::Received])
@@ -229,9 +242,9 @@ fn an_erasure_finds_the_version_that_queries_show() {
     let erase = PrivacyCommand { kind: Some(PrivacyAction::Erase(Erase { as_recipient: false, gifts })) };
     assert!(
         world
-            .ask(Kind::Business(BusinessCommand::wrap::<Privacy>(&erase)))
+            .ask(Kind::Business(BusinessCommand::wrap::<GiftPrivacyBusiness>(&erase)))
             .unwrap()
-            .decode_business_answer::<Privacy>()
+            .decode_business_answer::<GiftPrivacyBusiness>()
             .unwrap()
             .answer
     );
@@ -299,7 +312,7 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
             channel: Channel::Sms.into(),
             ..begin_command(&world, "g1", version)
         }];
-        let granted = ask(&mut world, Command { begin, ..Command::default() }).granted;
+        let granted = ask(&mut world, Command { turns_to_begin: begin, ..Command::default() }).granted;
         assert_eq!(granted[0].to_send_turn().channel(), channel);
         let next = world.begin("g1", 1);
         assert_eq!((next.channel(), next.resumed), (channel, true));
@@ -310,16 +323,16 @@ fn a_first_turn_passes_over_channels_without_a_provider_from_level_4_on() {
 fn stored_bytes_are_unchanged() {
     let world = sent_unsettled();
     let command = Command {
-        prepare: vec![Prepare { gift_id: "g1".into(), secrets: Some(draw(1)) }],
-        begin: vec![begin_command(&world, "g2", 7)],
-        settle: vec!["g3".into()],
+        gifts_to_prepare: vec![Prepare { gift_id: "g1".into(), secrets: Some(draw(1)) }],
+        turns_to_begin: vec![begin_command(&world, "g2", 7)],
+        gift_ids_to_settle: vec!["g3".into()],
     };
     let rows = |tag| -> Vec<u8> {
         let rows = world.store.rows().iter().filter(|(key, _)| key[0] == tag);
         rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
     };
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
-    golden.bytes("command", &BusinessCommand::wrap::<Preparation>(&command).encode_to_vec());
+    golden.bytes("command", &BusinessCommand::wrap::<PreparedGiftBusiness>(&command).encode_to_vec());
     golden.bytes("prepared", &rows(keys::PREPARED_GIFT));
     golden.bytes("unsettled", &rows(keys::UNSETTLED_GIFT));
     golden.done();

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use domain::gift::{
-    self, Cancel, DeleteGifts, Edit, Erase, Gift, GiftToDelete, GiftVersion, Party, Privacy, PrivacyAction,
+    self, Cancel, DeleteGifts, Edit, Erase, Gift, GiftPrivacyBusiness, GiftToDelete, GiftVersion, Party, PrivacyAction,
     PrivacyCommand, Redeem, SendLater, Transfer,
 };
 use domain::payment::{self, Outcome, RefundOutcome};
@@ -19,11 +19,11 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2, LEVEL_0_3};
 use crate::world::*;
 
 fn own(kind: PrivacyAction) -> BusinessCommand {
-    BusinessCommand::wrap::<Privacy>(&PrivacyCommand { kind: Some(kind) })
+    BusinessCommand::wrap::<GiftPrivacyBusiness>(&PrivacyCommand { kind: Some(kind) })
 }
 
 fn ask(world: &mut World, kind: PrivacyAction) -> Result<bool, Refusal> {
-    Ok(world.ask(Kind::Business(own(kind)))?.decode_business_answer::<Privacy>().expect("an answer").answer)
+    Ok(world.ask(Kind::Business(own(kind)))?.decode_business_answer::<GiftPrivacyBusiness>().expect("an answer").answer)
 }
 
 /// Deletes with a retention of 7 days. It searches the links one at a time, as a leader does in larger pages.

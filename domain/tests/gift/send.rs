@@ -126,7 +126,7 @@ fn a_gift_in_manual_review_keeps_the_cause_of_its_unknown_result() {
         world.begin("g1", 1);
         world.done(&work, Some(unknown(1)));
         let find = world.wait_for(Purpose::CheckSend);
-        world.done(&find, Some(resolve(SendCheckResult::Nothing, "provider")));
+        world.done(&find, Some(resolve(SendCheckResult::Unknown, "provider")));
         assert_eq!(world.gift("g1").trouble, format!("nobody knows whether it was sent{cause}"));
     }
 }
@@ -357,7 +357,7 @@ fn unknown_is_asked_about_after_a_minute_and_found() {
         if by == "provider" {
             world.done(&work, Some(resolve(found, by)));
         } else {
-            world.done(&work, Some(resolve(SendCheckResult::Nothing, "provider")));
+            world.done(&work, Some(resolve(SendCheckResult::Unknown, "provider")));
             assert_eq!((world.gift("g1").needs_review, world.told()), (true, vec![NotificationKind::Attention]));
             world.ask(resolve(found, by)).expect("a human found out");
         }

@@ -71,7 +71,7 @@ impl World {
 
     /// Tries a code, and returns the number of the counted attempt.
     fn attempt(&mut self, code: u32) -> Result<u64, Refusal> {
-        let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.terminal_verdict.expect("a verdict");
+        let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.terminal_decision.expect("a verdict");
         assert_eq!(verdict.kind(), AttemptDecisionKind::Admitted);
         Ok(verdict.attempt_number)
     }
@@ -205,8 +205,8 @@ fn a_duplicate_request_is_counted_once() {
     let again = world.ask(count(RIGHT, 1, request(1))).expect("repeated");
     assert!(
         again.replayed
-            && again.terminal_verdict.as_ref().map(|v| v.attempt_number)
-                == first.terminal_verdict.map(|v| v.attempt_number)
+            && again.terminal_decision.as_ref().map(|v| v.attempt_number)
+                == first.terminal_decision.map(|v| v.attempt_number)
     );
     assert_eq!(world.till().counted_attempts.len(), 1);
     world.ask(count(RIGHT, 2, request(1))).expect("another code");
@@ -225,7 +225,7 @@ fn a_duplicate_request_is_counted_once() {
 fn wrong_secrets_are_counted_too() {
     let mut world = open();
     for _ in 0..FAILURES_MAX {
-        let verdict = world.ask(count(WRONG, 1, Bytes::new())).expect("counted").terminal_verdict.expect("a verdict");
+        let verdict = world.ask(count(WRONG, 1, Bytes::new())).expect("counted").terminal_decision.expect("a verdict");
         assert_eq!(verdict.kind(), AttemptDecisionKind::WrongSecret);
     }
     assert_eq!(world.attempt(1).expect_err("locked").reason(), Reason::TerminalLocked);
@@ -363,7 +363,7 @@ proptest! {
                     let secret = if wrong_secret { WRONG } else { RIGHT };
                     let was_locked = world.is_locked();
                     match world.ask(count(secret, code.into(), asked)) {
-                        Ok(Reply { terminal_verdict: Some(verdict), replayed, .. }) => {
+                        Ok(Reply { terminal_decision: Some(verdict), replayed, .. }) => {
                             prop_assert!(replayed || !was_locked);
                             let before = wrong.insert(verdict.attempt_number, world.now);
                             // A duplicate keeps the time of the first attempt.

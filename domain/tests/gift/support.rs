@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use domain::gift::{
-    self, Accept, Gift, Party, PhoneCorrection, Redeem, Reserve, State, Support, SupportAction, SupportCommand,
-    Transfer,
+    self, Accept, Gift, GiftSupportBusiness, Party, PhoneCorrection, Redeem, Reserve, State, SupportAction,
+    SupportCommand, Transfer,
 };
 use domain::notification::{Channel, Notice, NotificationKind};
 use domain::payment::{Outcome, RefundOutcome};
@@ -19,7 +19,7 @@ use crate::world::*;
 const WON: i64 = PRICE as i64;
 
 pub fn kind(command: &SupportCommand) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<Support>(command))
+    Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(command))
 }
 
 pub fn resend(number: u8) -> SupportCommand {
@@ -39,7 +39,7 @@ fn correct(world: &mut World, number: u8, phone: &str) -> SupportCommand {
 }
 
 fn ask(world: &mut World, command: SupportCommand) -> Result<CommandOutcome<Gift>, Refusal> {
-    let answered = world.ask(kind(&command))?.decode_business_answer::<Support>().expect("an answer");
+    let answered = world.ask(kind(&command))?.decode_business_answer::<GiftSupportBusiness>().expect("an answer");
     assert_eq!(answered.answer.secrets, None);
     Ok(answered)
 }
@@ -338,7 +338,7 @@ fn the_commands_need_feature_level_3() {
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/support"));
-    let command = |command| BusinessCommand::wrap::<Support>(&command).encode_to_vec();
+    let command = |command| BusinessCommand::wrap::<GiftSupportBusiness>(&command).encode_to_vec();
     golden.bytes("resend", &command(resend(7)));
     golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
     golden.bytes("correct", &command(correct(&mut World::default(), 7, RIGHT)));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::gift::{Gift, Redeem};
-use domain::users::{self, Answer, Block, Command, Erasure, Kind, LogIn, Password, Session, SignUp, User, Users};
+use domain::users::{self, Answer, Block, Command, Erasure, Kind, LogIn, PasswordHash, Session, SignUp, User, Users};
 use domain::{BusinessCommand, Refusal, audit, keys, stored};
 use golden::Golden;
 use prost::Message;
@@ -19,8 +19,8 @@ fn session(number: u8) -> Session {
     Session { token_hash: vec![number].into(), epoch: 1, expires_at: 2 }
 }
 
-fn password(salt: &'static str) -> Password {
-    Password { salt: salt.into(), hash: "hash".into(), memory_kib: 3, passes: 4 }
+fn password(salt: &'static str) -> PasswordHash {
+    PasswordHash { salt: salt.into(), hash: "hash".into(), memory_kib: 3, passes: 4 }
 }
 
 fn sign_up() -> Kind {
@@ -63,7 +63,7 @@ fn an_erasure_makes_two_passes() {
     ask(&mut world, Kind::Erase(())).expect("erased");
     for _ in 0..2 {
         let erasure = due(&world).expect("a pass");
-        ask(&mut world, Kind::EndPass(erasure.due)).expect("ended");
+        ask(&mut world, Kind::FinishErasurePass(erasure.due)).expect("ended");
         assert_eq!(due(&world), None);
         world.pass(DAY);
     }
@@ -115,7 +115,7 @@ fn stored_bytes_are_unchanged() {
         Kind::Block(Block { blocked: true, reason: "fraud".into() }),
         Kind::Erase(()),
         Kind::EraseGifts(5),
-        Kind::EndPass(6),
+        Kind::FinishErasurePass(6),
     ];
     let commands = commands.map(|kind| {
         BusinessCommand::wrap::<Users>(&Command { user: "u_1".into(), kind: Some(kind) })

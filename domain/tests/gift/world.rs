@@ -139,13 +139,13 @@ impl World {
     pub fn fired(&self) -> Vec<Work> {
         self.all_fired()
             .into_iter()
-            .filter(|work| !matches!(work.purpose(), Purpose::Notify | Purpose::GiftEvent))
+            .filter(|work| !matches!(work.purpose(), Purpose::Notify | Purpose::GiftOrSaleEvent))
             .collect()
     }
 
     /// Returns the events that wait for an executor, oldest first.
     pub fn events(&self) -> Vec<Work> {
-        self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::GiftEvent).collect()
+        self.all_fired().into_iter().filter(|work| work.purpose() == Purpose::GiftOrSaleEvent).collect()
     }
 
     /// Returns the notifications that wait for an executor.

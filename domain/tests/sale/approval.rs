@@ -1,6 +1,6 @@
 //! Orders that an executor approves or rejects.
 
-use domain::results::to_approval_decision;
+use domain::results::convert_if_order_approval;
 use domain::sale::{Item, OrderState, PlaceOrder};
 use domain::triggers::Purpose;
 use domain::{Command, Reason};
@@ -25,7 +25,7 @@ fn report(world: &mut World, done: WorkResult) {
     let [work] = &world.due(Purpose::ApproveOrder)[..] else { panic!("one approval") };
     let payload: serde_json::Value = serde_json::from_slice(&work.payload).expect("JSON");
     assert_eq!((work.topic.as_str(), &payload["userId"]), ("check", &"kim".into()));
-    let WorkResult::Success { business, .. } = to_approval_decision(&work.id, done) else {
+    let WorkResult::Success { business, .. } = convert_if_order_approval(&work.id, done) else {
         panic!("a decision completes the trigger")
     };
     world.done(work, Command::decode(business).expect("a command").kind);

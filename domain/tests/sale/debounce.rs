@@ -1,7 +1,7 @@
 //! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
 
 use bytes::Bytes;
-use domain::debounce::{self, Call, Command, DebounceRow, Debounces, Kind, RememberedCall, Round};
+use domain::debounce::{self, Command, DebounceCall, DebounceRow, Debounces, Kind, RememberedCall, Round};
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
@@ -15,7 +15,7 @@ use crate::world::{OPENS, SHOP, World};
 /// Returns a call with a quiet time of 10 s and a maximum wait of 60 s.
 fn command(payload: &str, request: Bytes) -> BusinessCommand {
     let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
-    let call = Call { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request_id: request };
+    let call = DebounceCall { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request_id: request };
     BusinessCommand::wrap::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
 }
 
@@ -175,7 +175,7 @@ fn stored_bytes_are_unchanged() {
         number: 1,
         deadline: 2,
         calls: 3,
-        receipt: StoredReceipt { due: 4, ..Default::default() },
+        receipt: StoredReceipt { due_ms: 4, ..Default::default() },
         ..Round::default()
     };
     let parked = Round { awaited_round: 6, due_when_unparked: 7, ..round.clone() };

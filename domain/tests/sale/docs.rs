@@ -27,6 +27,6 @@ fn coded<S: TryFrom<i32> + Copy>(
 fn the_diagrams_show_every_way_and_no_other() {
     let (sales, tickets) =
         (include_str!("../../../docs/commerce/sales.md"), include_str!("../../../docs/commerce/tickets.md"));
-    assert_eq!(drawn(sales), coded(OrderState::name, OrderState::leads_to));
-    assert_eq!(drawn(tickets), coded(PlaceState::name, PlaceState::leads_to));
+    assert_eq!(drawn(sales), coded(OrderState::name, OrderState::can_become));
+    assert_eq!(drawn(tickets), coded(PlaceState::name, PlaceState::can_become));
 }

@@ -80,7 +80,7 @@ fn order() -> Order {
         user: "kim".into(),
         units: 1,
         state: 1,
-        placed: 2,
+        placed_at: 2,
         log_index: 3,
         number: 4,
         vouchers: vec![Voucher {
@@ -191,7 +191,7 @@ fn golden_bytes_survive_a_round_trip() {
         let own = BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) });
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Business(own)) });
     }
-    let items = vec![ItemStock { item: Some(item()), counts: Some(counts()), taken_by_other_classes: 0 }];
+    let items = vec![ItemStock { item: Some(item()), counts: Some(counts()), taken_by_other_price_classes: 0 }];
     let answer = Answer {
         sale: Some(sale()),
         items,
@@ -272,7 +272,7 @@ fn tickets(golden: &mut Golden) {
         priority: queue(1),
         normal: queue(2),
         active: 3,
-        entered: 4,
+        entered_total: 4,
         offer_expiry_at: 5,
         last_end_minute: 6,
         ends_in_minute: 7,
@@ -304,7 +304,7 @@ fn tickets(golden: &mut Golden) {
             Kind::MoveInLine(MoveInLine {
                 sale: "s".into(),
                 user: "kim".into(),
-                what: 2,
+                action: 2,
                 created_generation: 3,
                 priority: true,
             }),
@@ -429,7 +429,7 @@ fn shows_and_history(golden: &mut Golden) {
     let approval_trigger = "t".into();
     let of_show = Order { show, awaits_approval: true, rejection, approval_trigger, terms, vouchers, ..order() };
     record(golden, "order-of-show", of_show);
-    let items = vec![ItemStock { taken_by_other_classes: 1, ..ItemStock::default() }];
+    let items = vec![ItemStock { taken_by_other_price_classes: 1, ..ItemStock::default() }];
     message(golden, "answer-with-unknown-use", Answer { items, is_use_unknown: true, ..Answer::default() });
     let key = || Some(ShopKey { id: "k".into(), shop: "s".into() });
     let text = |text: &str| text.to_owned();

@@ -30,7 +30,7 @@ pub fn opened(active_max: u32, users: u32, entered: u32) -> World {
 }
 
 pub fn command(what: LineAction, user: u32) -> MoveInLine {
-    MoveInLine { sale: "spring".into(), user: user.to_string(), what: what.into(), ..MoveInLine::default() }
+    MoveInLine { sale: "spring".into(), user: user.to_string(), action: what.into(), ..MoveInLine::default() }
 }
 
 pub fn make(world: &mut World, what: LineAction, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {

@@ -17,7 +17,7 @@ fn a_sale_opens_and_closes_to_the_millisecond() {
         let mut world = World::open(coupon(100));
         world.now = now;
         match (world.place(order("order-1", "kim")), refused) {
-            (Ok(answered), None) => assert_eq!((placed(&answered).number, placed(&answered).placed), (1, now)),
+            (Ok(answered), None) => assert_eq!((placed(&answered).number, placed(&answered).placed_at), (1, now)),
             (Err(refusal), Some((name, detail, at))) => assert_eq!(reason(&refusal, detail), (name, at.to_string())),
             (found, refused) => panic!("{now}: {found:?}, expected {refused:?}"),
         }

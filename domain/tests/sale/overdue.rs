@@ -54,7 +54,7 @@ fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
         if is_end_first {
             world.run_internal();
         }
-        world.done(&confirm, domain::Command::decode(withdrawal.business).expect("a command").kind);
+        world.done(&confirm, domain::Command::decode(withdrawal.business_command).expect("a command").kind);
         world.run_internal();
         assert_eq!((world.order("order-1").state(), units(&world), state(&world)), (OrderState::Failed, (0, 0), None));
         assert_eq!((world.counts().paying, unknown(&world).len()), (0, 0));

@@ -44,7 +44,7 @@ fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
     world.until(120);
     let line = line(&world);
     assert_eq!(
-        (line.active, line.open_offer_count(), line.waiting_count(), line.entered, line.offer_expiry_at),
+        (line.active, line.open_offer_count(), line.waiting_count(), line.entered_total, line.offer_expiry_at),
         (0, 0, 0, 1, 0)
     );
 }

@@ -133,7 +133,7 @@ fn a_tally_announces_its_rejections_once() {
     for tally in [rush.clone(), rush, tally(3, &[("CLOSED", 9)], 0), tally(4, &[("SOLD_OUT", 500)], 101)] {
         world.ask(Kind::Tally(tally)).expect("counted");
     }
-    let due = world.due(Purpose::GiftEvent);
+    let due = world.due(Purpose::GiftOrSaleEvent);
     let events: Vec<Value> = due.iter().map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
     let [first, second] = &events[..] else { panic!("two events: {events:?}") };
     let (_, guide) =
@@ -172,7 +172,7 @@ fn a_sale_that_closed_as_sold_out_announces_its_rejections_from_level_5_on() {
         let mut world = World::at_level(level);
         world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
         world.ask(Kind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) })).expect("counted");
-        assert_eq!(world.due(Purpose::GiftEvent).len(), events);
+        assert_eq!(world.due(Purpose::GiftOrSaleEvent).len(), events);
     }
 }
 

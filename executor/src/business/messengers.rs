@@ -103,7 +103,7 @@ impl Messengers {
         let new_waiting_list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
         let messenger = |slack: &Slack| Messenger {
             waiting_list: new_waiting_list(),
-            ..Messenger::new(slack.body_only(), Some(rate_per_s), true)
+            ..Messenger::new(slack.posting_body_only(), Some(rate_per_s), true)
         };
         let named_channels: BTreeMap<_, _> =
             webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
@@ -145,11 +145,11 @@ impl Messengers {
 
     /// Returns the provider that sends on this channel.
     pub(super) fn for_sending(&self, channel: Channel) -> Option<&Messenger> {
-        self.for_lookup(channel).filter(|messenger| messenger.can_send)
+        self.provider_for_lookup(channel).filter(|messenger| messenger.can_send)
     }
 
     /// Returns the provider to ask about a message on this channel. It may be unable to send.
-    pub(super) fn for_lookup(&self, channel: Channel) -> Option<&Messenger> {
+    pub(super) fn provider_for_lookup(&self, channel: Channel) -> Option<&Messenger> {
         self.by_channel.get(&channel)
     }
 

@@ -73,13 +73,13 @@ pub const MESSAGE_TOPICS: [&str; 7] =
 /// the calls. The slowest provider is a mail relay, with up to 15 minutes.
 const HANDLER_RUN_TIME_MAX: Duration = Duration::from_secs(1_200);
 /// The pool size of `notify.push`. Each handler may hold a socket, and a process can often open only 1,024 files.
-const PUSH_HANDLERS: usize = 256;
+const PUSH_POOL_SIZE: usize = 256;
 /// The pool size of each topic of the operators' Slack channel, which takes one message a second.
-const OPERATOR_HANDLERS: usize = 4;
+const OPERATOR_POOL_SIZE: usize = 4;
 /// The pool size of a topic that named channels share. It suffices even if all channels hang.
-const NAMED_CHANNEL_HANDLERS: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
+const NAMED_CHANNEL_POOL_SIZE: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
 /// The pool size of a topic whose channel has no provider. Its notifications go to their next channel.
-const HANDLERS_WITHOUT_PROVIDER: usize = 64;
+const POOL_SIZE_WITHOUT_PROVIDER: usize = 64;
 
 /// The dependencies and settings of the handlers.
 #[derive(Clone)]
@@ -136,14 +136,14 @@ impl Services {
         if let Some(alerts) = SendAlert::new(&self.messengers) {
             builder = builder
                 .handler("operator.alert", alerts)
-                .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_HANDLERS));
+                .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_POOL_SIZE));
         }
         if self.messengers.named_channels().is_empty() {
             return builder;
         }
         builder
             .handler("notify.slack", SendToSlackChannel(self.messengers.clone()))
-            .pool(["notify.slack"], NAMED_CHANNEL_HANDLERS)
+            .pool(["notify.slack"], NAMED_CHANNEL_POOL_SIZE)
             .exempt_from_run_alone(["notify.slack"])
     }
 
@@ -154,7 +154,7 @@ impl Services {
         let pool_size = match has_named_channels {
             // Each Slack channel may occupy a fixed number of handlers. In a smaller pool, one channel could occupy
             // them all, so `concurrency` is ignored.
-            true => NAMED_CHANNEL_HANDLERS,
+            true => NAMED_CHANNEL_POOL_SIZE,
             false => concurrency.unwrap_or_else(|| self.default_concurrency(topic)),
         };
         let builder = match topic {
@@ -183,12 +183,12 @@ impl Services {
 
     fn default_concurrency(&self, topic: &str) -> usize {
         let concurrency_of =
-            |channels: &[Channel]| self.messengers.concurrency(channels).unwrap_or(HANDLERS_WITHOUT_PROVIDER);
+            |channels: &[Channel]| self.messengers.concurrency(channels).unwrap_or(POOL_SIZE_WITHOUT_PROVIDER);
         match topic {
             "gift.find" | "notify.kakao" | "notify.sms" => concurrency_of(PHONE_CHANNELS),
             "notify.email" => concurrency_of(MAIL_CHANNELS),
-            "notify.push" => PUSH_HANDLERS,
-            "notify.operator" => OPERATOR_HANDLERS,
+            "notify.push" => PUSH_POOL_SIZE,
+            "notify.operator" => OPERATOR_POOL_SIZE,
             _ => self.payments.pool_size(),
         }
     }

@@ -44,7 +44,7 @@ impl Engine {
         for work in self.held_work.granted_claims() {
             self.start(now, work, actions);
         }
-        self.held_work.drain_for_overdue_suspect(now);
+        self.held_work.block_starts_if_suspect_overdue(now);
         // The report of an offer occupies its handler until the result arrives. A partition without a leader sends no
         // results, and would block the other partitions, so only connected ones count.
         let connected =

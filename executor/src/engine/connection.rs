@@ -115,9 +115,9 @@ impl LeaderConnection {
             failed_leader.is_some_and(|failed_leader| failed_leader.endpoint != endpoint || failed_leader.term < term);
         match &mut self.state {
             // The backoff was for the leader that failed. A new leader is tried at once.
-            ConnectionState::Down { retry_at: until } => {
+            ConnectionState::Down { retry_at } => {
                 if is_new_leader {
-                    *until = Duration::ZERO;
+                    *retry_at = Duration::ZERO;
                 }
                 false
             }
@@ -143,17 +143,17 @@ impl LeaderConnection {
         self.failed_leader = None;
         self.consecutive_failures = 0;
         match &mut self.state {
-            ConnectionState::Down { retry_at: until } => *until = Duration::ZERO,
+            ConnectionState::Down { retry_at } => *retry_at = Duration::ZERO,
             ConnectionState::Dialing { leader, .. } | ConnectionState::Up { leader, .. } => leader.term = 0,
         }
     }
 
     /// Returns the endpoint to dial, if a try is due and there is an endpoint to try.
     pub fn dial(&mut self, now: Duration, stream: StreamId, fallback_addresses: &[String]) -> Option<String> {
-        let ConnectionState::Down { retry_at: until } = self.state else {
+        let ConnectionState::Down { retry_at } = self.state else {
             return None;
         };
-        if until > now {
+        if retry_at > now {
             return None;
         }
         let leader = self.leader.clone()?;
@@ -171,9 +171,9 @@ impl LeaderConnection {
     /// Records that a stream ends before its welcome, and decides whether the advertised address counts as unreachable.
     /// It does nothing for a stream that has received its welcome.
     pub fn on_no_response(&mut self, now: Duration) {
-        if let ConnectionState::Dialing { leader, welcome_deadline: until, .. } = &self.state {
+        if let ConnectionState::Dialing { leader, welcome_deadline, .. } = &self.state {
             // A node that has died refuses connections at once. A blocked port costs a timeout for each try.
-            let waited = WELCOME_WAIT_MAX.saturating_sub(until.saturating_sub(now));
+            let waited = WELCOME_WAIT_MAX.saturating_sub(welcome_deadline.saturating_sub(now));
             let is_lasting_failure = waited > timeouts::CONNECT / 2
                 || !self.address_choice.direct_has_worked
                 || self.consecutive_failures >= FAILURES_BEFORE_FALLBACK;
@@ -235,8 +235,8 @@ impl LeaderConnection {
     /// Returns the time of the next timer.
     pub fn wake_at(&self) -> Option<Duration> {
         match &self.state {
-            ConnectionState::Down { retry_at: until } => self.leader.as_ref().map(|_| *until),
-            ConnectionState::Dialing { welcome_deadline: until, .. } => Some(*until),
+            ConnectionState::Down { retry_at } => self.leader.as_ref().map(|_| *retry_at),
+            ConnectionState::Dialing { welcome_deadline, .. } => Some(*welcome_deadline),
             ConnectionState::Up { .. } => None,
         }
     }

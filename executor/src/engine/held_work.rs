@@ -157,7 +157,7 @@ impl HeldWork {
     }
 
     /// Stops other work from starting, if the first suspect must not wait any longer.
-    pub fn drain_for_overdue_suspect(&mut self, now: Duration) {
+    pub fn block_starts_if_suspect_overdue(&mut self, now: Duration) {
         let Some(first) = self.suspects.keys().next() else { return };
         let waited = now.saturating_sub(self.by_id[first].lease.received_at());
         if waited >= SUSPECT_WAIT_MAX || self.suspects.len() >= SUSPECTS_MAX {

@@ -52,7 +52,7 @@ impl Outbox {
         self.next_sequence += 1;
         self.sequence_by_trigger.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
-            self.releases.insert(position(&delivery), self.next_sequence);
+            self.releases.insert(shard_position(&delivery), self.next_sequence);
         } else if delivery.offer {
             self.offer_reports.insert(self.next_sequence);
         }
@@ -112,7 +112,7 @@ impl Outbox {
         self.unsent.remove(&sequence);
         self.offer_reports.remove(&sequence);
         if matches!(report.outcome, delivery_outcome::Outcome::Release(_)) {
-            self.releases.remove(&position(&report.delivery));
+            self.releases.remove(&shard_position(&report.delivery));
         }
         if let Some(until) = report.retry_at {
             self.backing_off.remove(&(until, sequence));
@@ -146,7 +146,7 @@ impl Outbox {
         if self.releases.is_empty() {
             return false;
         }
-        let earlier = self.releases.range(..position(delivery)).next_back();
+        let earlier = self.releases.range(..shard_position(delivery)).next_back();
         earlier.is_some_and(|((topic, shard, ..), _)| *topic == delivery.topic && *shard == delivery.shard)
     }
 
@@ -238,7 +238,7 @@ impl Report {
     }
 }
 
-fn position(delivery: &Delivery) -> ShardPosition {
+fn shard_position(delivery: &Delivery) -> ShardPosition {
     let due = delivery.due.unwrap_or_default();
     (delivery.topic.clone(), delivery.shard, (due.seconds, due.nanos), delivery.generation)
 }

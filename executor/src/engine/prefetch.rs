@@ -78,9 +78,9 @@ impl PrefetchThrottle {
         }
         // Unused credit will still bring deliveries, unless it has been unused for so long that its partition has no
         // work. Such a window is idle.
-        let expected = windows.iter().filter(|(_, window)| !window.is_idle(now));
-        let expected: usize = expected.map(|(_, window)| window.unused_credit() as usize).sum();
-        let mut budget = target.saturating_sub(handler_demand + expected);
+        let active_windows = windows.iter().filter(|(_, window)| !window.is_idle(now));
+        let expected_deliveries: usize = active_windows.map(|(_, window)| window.unused_credit() as usize).sum();
+        let mut budget = target.saturating_sub(handler_demand + expected_deliveries);
         let mut index = windows.partition_point(|(partition, _)| *partition < self.next_partition);
         let mut skipped = 0;
         while budget > 0 && skipped < windows.len() {

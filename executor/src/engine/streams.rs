@@ -133,9 +133,9 @@ impl Engine {
         let disconnected =
             self.partitions.iter().filter(|(_, partition)| partition.connection.established_stream().is_none());
         for partition_id in disconnected.map(|(partition_id, _)| *partition_id).collect::<Vec<_>>() {
-            let link = &mut self.partitions.entry(partition_id).or_default().connection;
-            if link.is_welcome_overdue(now) {
-                link.on_no_response(now);
+            let connection = &mut self.partitions.entry(partition_id).or_default().connection;
+            if connection.is_welcome_overdue(now) {
+                connection.on_no_response(now);
                 self.close_stream(now, partition_id, None, actions);
             }
             if self.wants_stream(partition_id) {

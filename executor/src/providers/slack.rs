@@ -92,7 +92,7 @@ impl Slack {
     }
 
     /// Returns a provider for the same channel that posts only the body of a message, without markup.
-    pub(crate) fn body_only(&self) -> Self {
+    pub(crate) fn posting_body_only(&self) -> Self {
         Slack { posts_body_only: true, ..self.clone() }
     }
 

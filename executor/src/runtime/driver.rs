@@ -102,7 +102,15 @@ impl Driver {
         events: mpsc::Sender<NodeEvent>,
         job_events: mpsc::UnboundedSender<JobEvent>,
     ) -> Self {
-        let Executor { client, pools, handlers, never_alone, renews_to_max_run_time, observers, .. } = executor;
+        let Executor {
+            client,
+            pools,
+            handlers,
+            run_alone_exempt_topics: never_alone,
+            renews_to_max_run_time,
+            observers,
+            ..
+        } = executor;
         let pool = |settings| {
             // The seed identifies this process, and keeps executors from reconnecting at the same time after a
             // failover.

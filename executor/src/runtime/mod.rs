@@ -45,7 +45,7 @@ pub struct Executor {
     pub(crate) handlers: HashMap<String, Arc<dyn Handler>>,
     /// The topics that ignore the server's request to run a job alone, which it makes if the job may have crashed an
     /// executor.
-    pub(crate) never_alone: BTreeSet<String>,
+    pub(crate) run_alone_exempt_topics: BTreeSet<String>,
     /// Whether a handler's lease is extended up to its topic's maximum run time, unless its pool sets `extend_up_to`.
     pub(crate) renews_to_max_run_time: bool,
     pub(crate) drain_timeout: Option<Duration>,

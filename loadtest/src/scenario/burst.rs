@@ -9,7 +9,7 @@ use super::{Run, drained, take, until_ms};
 use crate::executors::Executors;
 use crate::generate;
 use crate::load::Load;
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 use crate::target::Target;
 
 /// The run stops waiting after this long without a completion.
@@ -92,7 +92,8 @@ pub async fn store_within(
     lead_s: u64,
 ) -> anyhow::Result<i64> {
     let due_ms = harness::clock::now_ms() + i64::try_from(lead_s).unwrap_or(0) * 1_000;
-    run.progress.say(&format!("storing a burst of {} triggers, all due at the same millisecond", grouped(count)));
+    run.progress
+        .say(&format!("storing a burst of {} triggers, all due at the same millisecond", format_with_commas(count)));
     let bar = run.progress.bar("stored", count);
     let began = Instant::now();
     generate::preload(&target.router, load, count, true, move |_| due_ms, {
@@ -114,7 +115,8 @@ pub async fn store_within(
 /// Prints the state of the first few triggers that did not complete.
 pub async fn report_missing(run: &Run, target: &Target, load: &Load) {
     let missing = load.oracle.lock().missing(harness::clock::now_ms());
-    run.progress.say(&format!("{} triggers did not complete; the first of them:", grouped(missing.len() as u64)));
+    run.progress
+        .say(&format!("{} triggers did not complete; the first of them:", format_with_commas(missing.len() as u64)));
     let Ok(caller) = harness::caller::Caller::new(&target.endpoints) else {
         return;
     };

@@ -10,7 +10,7 @@ use super::{Run, drained, take, until_ms};
 use crate::generate;
 use crate::measure::histogram::Times;
 use crate::measure::meter::Meter;
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 use crate::target::Target;
 
 /// The lateness before the burst is read this long before it, so that reading does not delay the kill.
@@ -53,7 +53,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     until_ms(due_ms - QUIET_BEFORE_MS).await;
     let idle = load.oracle.lock().lateness().0.clone();
     until_ms(due_ms).await;
-    run.progress.say(&format!("{} triggers are due now", grouped(count)));
+    run.progress.say(&format!("{} triggers are due now", format_with_commas(count)));
     until_ms(due_ms + KILL_AFTER_MS).await;
     let oracle = load.oracle.clone();
     let killed = kill_leader(target.own()?, &oracle).await?;

@@ -2,7 +2,7 @@
 //! that each was sent once, without a search of the provider.
 
 use super::{Run, gifts};
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 
 pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let count = run.arguments.count.unwrap_or(200_000);
@@ -13,7 +13,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     gifts::last_hour(run, &mut world, count).await?;
     let prepared = world.spent().await?;
     gifts::to_midnight(&mut world).await?;
-    run.progress.say(&format!("it is midnight: {} gifts are due", grouped(count)));
+    run.progress.say(&format!("it is midnight: {} gifts are due", format_with_commas(count)));
     let before = world.spent().await?;
     let complete = gifts::arrived(&world).await;
     let arrived = world.spent().await?;

@@ -8,7 +8,7 @@ use harness::clock;
 
 use super::{Run, gifts};
 use crate::gifts::{Backup, World};
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 
 /// The default number of gifts. The time limits apply up to this number.
 const COUNT: u64 = 20_000;
@@ -79,7 +79,8 @@ fn record_fault(run: &Run, world: &World, report: &mut Report, midnight_ms: i64,
     if arrived == 0 || arrived >= reserved {
         oracle.findings.push(format!("{fault} outside the burst, at {arrived} of {reserved} gifts; raise --count"));
     }
-    run.progress.say(&format!("{fault} {after_s:.1} s after midnight, when {} gifts had arrived", grouped(arrived)));
+    run.progress
+        .say(&format!("{fault} {after_s:.1} s after midnight, when {} gifts had arrived", format_with_commas(arrived)));
     report.add("fault_after_midnight_s", after_s);
     report.add("gift_messages_before_the_fault", arrived);
     after_s

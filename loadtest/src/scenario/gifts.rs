@@ -13,7 +13,7 @@ use super::{Run, idle, until_ms};
 use crate::arguments::Arguments;
 use crate::gifts::{self, Gifts, Patience, SavedNight, Spent, World};
 use crate::progress::Progress;
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 
 /// The default number of concurrent reservations before midnight.
 const CALLERS: usize = 64;
@@ -93,7 +93,7 @@ async fn start_from(
 /// Reserves `count` gifts for midnight, and waits until all senders have been notified.
 pub async fn reserve(run: &Run, world: &Arc<World>, count: u64) -> anyhow::Result<Reservations> {
     let date = world.clock.date()?;
-    run.progress.say(&format!("reserving {} gifts for {date}", grouped(count)));
+    run.progress.say(&format!("reserving {} gifts for {date}", format_with_commas(count)));
     let bar = run.progress.bar("reserved", count);
     let (next, before) = (Arc::new(AtomicU64::new(0)), world.spent().await?);
     let began = Instant::now();

@@ -12,7 +12,7 @@ use super::{Run, burst, idle, schedule};
 use crate::arguments::Scenario;
 use crate::generate;
 use crate::load::{Load, within_a_year};
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 use crate::target::Target;
 
 /// The number of cancels, unless fewer triggers are pending.
@@ -112,7 +112,7 @@ async fn twin(run: &Run, target: &Target, report: &mut Report, count: u64, pendi
 async fn cancel(run: &Run, target: &Target, load: &Load) -> anyhow::Result<u64> {
     let stored = load.first_unused();
     let count = CANCELS.min(stored);
-    run.progress.say(&format!("cancelling {} triggers", grouped(count)));
+    run.progress.say(&format!("cancelling {} triggers", format_with_commas(count)));
     let mut by_partition = BTreeMap::<u32, Vec<u64>>::new();
     for number in (0..count).map(|place| place * stored / count) {
         by_partition.entry(target.router.partition(&load.id(number))).or_default().push(number);
@@ -127,7 +127,7 @@ async fn cancel(run: &Run, target: &Target, load: &Load) -> anyhow::Result<u64> 
 
 /// Stores triggers that are due over a year.
 async fn fill(run: &Run, target: &Target, report: &mut Report, pending: u64) -> anyhow::Result<Arc<Load>> {
-    run.progress.say(&format!("storing {} pending triggers", grouped(pending)));
+    run.progress.say(&format!("storing {} pending triggers", format_with_commas(pending)));
     let load = run.load("pending", target.router.partitions());
     let bar = run.progress.bar("pending", pending);
     let began = Instant::now();

@@ -11,7 +11,7 @@ use super::{Run, drained, take, until_ms};
 use crate::generate;
 use crate::measure::histogram::Times;
 use crate::plan::{Day, RateTimes};
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 use crate::target::Target;
 
 /// The delay before the first arrival, so that starting the run does not make it late.
@@ -27,7 +27,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let day = Day::new(rate, seconds, run.arguments.seed);
     run.progress.say(&format!(
         "a day within {seconds} s: {} triggers, {rate} per second, ten and fifty times that at its peaks",
-        grouped(day.arrivals.len() as u64)
+        format_with_commas(day.arrivals.len() as u64)
     ));
     let live = run.progress.live(&load.oracle);
     let start = Instant::now() + Duration::from_millis(LEAD_IN_MS.into());

@@ -10,7 +10,7 @@ use proto::series::v1::{PutSeriesRequest, Series, Template};
 use super::burst::PATIENCE;
 use super::{Run, drained, take, until_ms};
 use crate::load::Load;
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 use crate::target::Target;
 
 /// How long a put is retried before it counts as failed.
@@ -26,7 +26,7 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     // The default is an estimate for a slow machine. A slower one needs --lead.
     let lead_s = run.arguments.lead.unwrap_or(6 + count / 4_000);
     let due_ms = (harness::clock::now_ms() / 1_000 + 1 + lead_s.cast_signed()) * 1_000;
-    run.progress.say(&format!("storing {} daily series that are due together", grouped(count)));
+    run.progress.say(&format!("storing {} daily series that are due together", format_with_commas(count)));
     let stored_s = store(run, &target, &load, count, due_ms).await?;
     run.progress.say(&format!("stored in {stored_s:.1} s"));
     ensure!(

@@ -12,7 +12,7 @@ use crate::generate;
 use crate::gifts::{Patience, reserve};
 use crate::measure::histogram::Times;
 use crate::plan;
-use crate::report::{Report, grouped};
+use crate::report::{Report, format_with_commas};
 
 /// The percentage of a day's gifts that are due at midnight.
 const AT_MIDNIGHT_PERCENT: u64 = 30;
@@ -44,9 +44,9 @@ pub async fn run(run: &Run) -> anyhow::Result<Report> {
     let arrivals = plan::gifts_within(factor, seconds);
     run.progress.say(&format!(
         "it is midnight: {} of {} gifts are due; {} more are reserved within {seconds} s",
-        grouped(due),
-        grouped(whole_midnight),
-        grouped(arrivals)
+        format_with_commas(due),
+        format_with_commas(whole_midnight),
+        format_with_commas(arrivals)
     ));
     let before = world.spent().await?;
     let start = Instant::now();

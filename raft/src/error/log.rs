@@ -24,10 +24,10 @@ pub enum Error {
     },
 
     /// The segments are readable, but entries that they must contain are missing.
-    #[error("log: group {gid} is missing entry {index} (purged up to {purged:?}, last {last:?})")]
+    #[error("log: group {group_id} is missing entry {index} (purged up to {purged:?}, last {last:?})")]
     MissingEntry {
         /// The id of the Raft group in the log.
-        gid: u32,
+        group_id: u32,
         /// The first missing index.
         index: u64,
         /// The last purged index.

@@ -37,7 +37,7 @@ pub const PEER: Target = Target::new("raft-peer", fuzz_peer_message);
 pub const MEMBERS: Target = Target::new("raft-members", fuzz_membership);
 
 /// The small files of a data directory. The first byte selects the file.
-pub const SMALL_FILES: Target = Target::new("raft-small-files", fuzz_small_file).rounds(4_000);
+pub const SMALL_FILES: Target = Target::new("raft-small-files", fuzz_small_file).input_count(4_000);
 
 /// Asserts that a valid message survives a round trip. Returns whether it is valid.
 fn assert_round_trip<M, T>(message: M) -> bool
@@ -74,12 +74,12 @@ fn fuzz_peer_message(bytes: &[u8]) -> bool {
 
 fn fuzz_membership(bytes: &[u8]) -> bool {
     let mut is_valid = false;
-    // `membership_of` and `put_membership` decode and encode the log's format.
-    if let Ok(members) = crate::log::membership_of(bytes) {
+    // `decode_membership` and `encode_membership` decode and encode the log's format.
+    if let Ok(members) = crate::log::decode_membership(bytes) {
         is_valid = true;
         let mut written = Vec::new();
-        crate::log::put_membership(&members, &mut written);
-        assert_eq!(crate::log::membership_of(&written).as_ref(), Ok(&members));
+        crate::log::encode_membership(&members, &mut written);
+        assert_eq!(crate::log::decode_membership(&written).as_ref(), Ok(&members));
         // The log and the wire use different encodings of the same membership.
         let sent = wire::Membership::from(&members);
         assert_eq!(types::Membership::try_from(sent), Ok(members));
@@ -99,7 +99,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
     let Some((file_selector, text)) = input.split_first() else { return false };
     let scratch = ScratchDir::new("files");
     let dir = scratch.path();
-    let put = |name: &str| std::fs::write(dir.join(name), text).expect("a file can be written");
+    let write_input_to = |name: &str| std::fs::write(dir.join(name), text).expect("a file can be written");
     if let Ok(line) = std::str::from_utf8(text)
         && let Some(line) = line.strip_suffix('\n')
         && let Ok(verified_text) = checksummed::verify_line(line)
@@ -112,7 +112,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
     match file_selector % 3 {
         0 => {
             // `CURRENT` names a partition's replica and store.
-            put("CURRENT");
+            write_input_to("CURRENT");
             let group_dir = GroupDir::new(dir.to_owned());
             let Ok(Some(current)) = group_dir.read_current_file() else { return false };
             group_dir.write_current_file(&current).expect("a file can be written");
@@ -121,7 +121,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
         }
         1 => {
             // `NODE` names the cluster and the node that own the directory.
-            put("NODE");
+            write_input_to("NODE");
             let Ok(owner) = offline::read_owner(dir) else { return false };
             let offline::DirectoryOwner { cluster, node, partitions } = &owner;
             assert!((1..=crate::types::PARTITIONS_MAX).contains(partitions));
@@ -133,7 +133,7 @@ fn fuzz_small_file(input: &[u8]) -> bool {
         }
         _ => {
             // `HEARD` lists the replicas that have contacted the node. A crash can leave its last line torn.
-            put("HEARD");
+            write_input_to("HEARD");
             let Ok(torn) = offline::check_heard_file(dir) else { return false };
             // An invalid UTF-8 byte becomes a three-byte replacement character.
             assert!(torn <= text.len() * 3);

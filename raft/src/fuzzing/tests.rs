@@ -25,7 +25,7 @@ fn any_peer_message_is_read_or_refused() {
 #[test]
 fn any_membership_is_read_or_refused() {
     let mut own = Vec::new();
-    crate::log::put_membership(&sample_membership(), &mut own);
+    crate::log::encode_membership(&sample_membership(), &mut own);
     fuzz::sweep(&MEMBERS, &[&[own], &golden("store", |name| name.starts_with("membership"))[..]].concat());
 }
 

@@ -56,7 +56,7 @@ impl GroupInner {
             // become a full member, with all its data, can count as removed.
             let is_unlisted =
                 view.membership.get_node(&replica.id).is_none() && *view.membership.log_id() > own_membership_id;
-            if is_unlisted && replica.is_filled_member(applied) {
+            if is_unlisted && replica.is_full_member_with_data(applied) {
                 replica.is_removed.store(true, Ordering::Relaxed);
             }
         }
@@ -80,7 +80,7 @@ impl GroupInner {
 
     /// Publishes a new leader as soon as its messages arrive. openraft does that only after it has stored the new term,
     /// so with a hung disk this node would keep its callers waiting for a former leader, or for itself.
-    pub(crate) fn publish_contacting_leader(&self, replica: &RunningReplica) {
+    pub(crate) fn publish_leader_seen_in_messages(&self, replica: &RunningReplica) {
         let Some((term, node)) = replica.leader_contact.leader_term_and_node() else { return };
         let is_new_leader = {
             let published = self.leadership.borrow();

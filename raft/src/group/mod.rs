@@ -254,7 +254,7 @@ pub(crate) struct GroupInner {
     /// Held during a membership change.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Held from the creation of a replica until it is a member.
-    pub(crate) admission_lock: tokio::sync::Mutex<()>,
+    pub(crate) new_replica_lock: tokio::sync::Mutex<()>,
     /// The leader's last announcement. It names the leader and the members while this node has no usable replica.
     pub(crate) leader_hint: Mutex<Option<LeaderHint>>,
 }
@@ -278,17 +278,17 @@ impl GroupInner {
             leads_since: Mutex::new(Instant::now()),
             last_transfer_term: Arc::default(),
             membership_lock: tokio::sync::Mutex::default(),
-            admission_lock: tokio::sync::Mutex::default(),
+            new_replica_lock: tokio::sync::Mutex::default(),
             leader_hint: Mutex::default(),
         }
     }
 
     /// Returns the running replica, or the reason why there is none.
     pub(crate) fn running_replica(&self) -> Result<Arc<RunningReplica>, String> {
-        let slot = self.local_replica.read();
-        match &slot.replica {
+        let state = self.local_replica.read();
+        match &state.replica {
             Some(replica) => Ok(replica.clone()),
-            None => Err(match &slot.health {
+            None => Err(match &state.health {
                 Health::NoReplica => format!("partition {} has no replica here", self.partition),
                 Health::Running | Health::Rebuilding => {
                     format!("partition {} is restarting", self.partition)
@@ -311,7 +311,7 @@ impl GroupInner {
             }
             replica.may_have_been_removed.store(false, Ordering::Relaxed);
         }
-        !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_filled_member(applied))
+        !replica.is_removed.load(Ordering::Relaxed) && (we_lead || replica.is_full_member_with_data(applied))
     }
 
     /// Returns the leader, if this node knows it.
@@ -320,16 +320,16 @@ impl GroupInner {
     }
 
     pub(crate) fn health(&self) -> Health {
-        let slot = self.local_replica.read();
-        slot.health.clone()
+        let state = self.local_replica.read();
+        state.health.clone()
     }
 
     /// Sets the running replica and the health. Without a replica, only a hint can name the leader.
     pub(crate) fn set_replica_and_health(&self, replica: Option<Arc<RunningReplica>>, health: Health) {
         let has_replica = replica.is_some();
         {
-            let mut slot = self.local_replica.write();
-            *slot = LocalReplicaState { replica, health };
+            let mut state = self.local_replica.write();
+            *state = LocalReplicaState { replica, health };
         }
         if !has_replica {
             self.leadership.send_modify(|leadership| {
@@ -415,8 +415,8 @@ impl GroupInner {
                 return Err(ReadError::NotLeader { leader: leadership.leader.clone() });
             }
         }
-        let deadline = self.timing.election_max * 2;
-        replica.read_barrier.wait(self.partition, self.lease(&replica), replica.core_gate.clone(), deadline).await
+        let timeout = self.timing.election_max * 2;
+        replica.read_barrier.wait(self.partition, self.lease(&replica), replica.core_gate.clone(), timeout).await
     }
 
     /// Returns openraft's metrics, or `None` if no replica runs.

@@ -38,11 +38,11 @@ impl DirectoryCounters {
     /// directory as outdated.
     pub(crate) fn merge(&self, theirs: Counters) {
         let latest = &mut *self.latest.lock();
-        for (key, value) in theirs.values {
-            let known = latest.values.entry(key).or_default();
+        for (directory_id, value) in theirs.values {
+            let known = latest.values.entry(directory_id).or_default();
             if value > *known {
                 *known = value;
-                latest.is_outdated |= key == self.own_directory_id.load(Ordering::SeqCst);
+                latest.is_outdated |= directory_id == self.own_directory_id.load(Ordering::SeqCst);
             }
         }
     }
@@ -51,7 +51,7 @@ impl DirectoryCounters {
     pub(crate) fn write_header(&self, peer: u64, headers: &mut MetadataMap) {
         let mut counters = self.latest.lock().clone();
         // A directory id contains its node's id in the same bits as a replica id does.
-        counters.values.retain(|key, _| node_of_replica(*key) == peer);
+        counters.values.retain(|directory_id, _| node_of_replica(*directory_id) == peer);
         headers.insert_bin(HEADER, MetadataValue::from_bytes(&counters.encode_to_vec()));
     }
 

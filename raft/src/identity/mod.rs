@@ -74,14 +74,17 @@ impl DataDirectory {
             Err(TryLockError::WouldBlock) => return Err(unusable("another process has it open".into())),
             Err(TryLockError::Error(e)) => return Err(io("lock LOCK")(e)),
         }
-        let ours = format!("format {FORMAT}\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
+        let expected_content = format!("format {FORMAT}\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
         let unwritten_node_file = match read_text_if_exists(&dir.join(NODE_FILE)).map_err(io("read NODE"))? {
             Some(content) => {
-                check_same_owner(&content, &ours).map_err(unusable)?;
+                check_same_owner(&content, &expected_content).map_err(unusable)?;
                 check_node_file(&content).map_err(unusable)?;
                 None
             }
-            None => Some(format!("{ours}{CHECKSUM_PREFIX}{:08x}\n", crc32fast::hash(ours.as_bytes()))),
+            None => Some(format!(
+                "{expected_content}{CHECKSUM_PREFIX}{:08x}\n",
+                crc32fast::hash(expected_content.as_bytes())
+            )),
         };
 
         let path = dir.join(HEARD_FILE);
@@ -90,26 +93,26 @@ impl DataDirectory {
             None if unwritten_node_file.is_none() => return Err(incomplete_directory_error(dir, HEARD_FILE)),
             None => String::new(),
         };
-        let (heard, complete_bytes) = parse_heard(&text).map_err(unusable)?;
+        let (known_senders, complete_bytes) = parse_heard(&text).map_err(unusable)?;
         let heard_file = OpenOptions::new().create(true).append(true).open(&path).map_err(io("open HEARD"))?;
         heard_file.set_len(complete_bytes as u64).map_err(io("truncate HEARD"))?;
         sync_dir(dir).map_err(io("sync the data directory"))?;
-        let heard = RwLock::new(heard);
+        let known_senders = RwLock::new(known_senders);
         let heard_file = Mutex::new(heard_file);
-        let identity = DataDirectory {
+        let directory = DataDirectory {
             dir: dir.to_owned(),
             partitions,
             unwritten_node_file,
-            known_senders: heard,
+            known_senders,
             heard_file,
             _lock: lock,
         };
-        if identity.unwritten_node_file.is_none()
-            && !crate::log::has_segments(&identity.log_dir()).map_err(io("list the log"))?
+        if directory.unwritten_node_file.is_none()
+            && !crate::log::has_segments(&directory.log_dir()).map_err(io("list the log"))?
         {
             return Err(incomplete_directory_error(dir, "log"));
         }
-        Ok(identity)
+        Ok(directory)
     }
 
     /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.

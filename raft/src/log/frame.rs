@@ -61,7 +61,7 @@ impl RecordKind {
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
     /// The group id, or [`NO_GROUP`].
-    pub gid: u32,
+    pub group_id: u32,
     /// The number of a [`RecordKind`].
     pub kind: u8,
     pub body: &'a [u8],
@@ -75,10 +75,16 @@ impl Frame<'_> {
 }
 
 /// Appends a record to `buf`; `body` writes what follows the head.
-pub fn append_record(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) {
+pub fn append_record(
+    buf: &mut Vec<u8>,
+    seed: &Hasher,
+    group_id: u32,
+    kind: RecordKind,
+    body: impl FnOnce(&mut Vec<u8>),
+) {
     let start = buf.len();
     buf.extend_from_slice(&[0; 8]);
-    buf.extend_from_slice(&gid.to_le_bytes());
+    buf.extend_from_slice(&group_id.to_le_bytes());
     buf.push(kind as u8);
     body(buf);
     let len = u32::try_from(buf.len() - start - FRAME_HEAD_BYTES).expect("records are checked to be under 1 GiB");
@@ -107,7 +113,7 @@ pub fn parse<'a>(bytes: &'a [u8], seed: &Hasher) -> Result<Frame<'a>, &'static s
     if actual.finalize() != crc {
         return Err("wrong checksum");
     }
-    Ok(Frame { gid: u32_at(head, 8), kind: head[12], body })
+    Ok(Frame { group_id: u32_at(head, 8), kind: head[12], body })
 }
 
 /// Returns whether a [`RecordKind::Batch`] record at or after `from` shows that more than `from` bytes were durable.

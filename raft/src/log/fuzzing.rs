@@ -1,7 +1,7 @@
 //! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files. Each returns whether its
 //! input was valid, and panics on a bug.
 //!
-//! `gid` is the id of a Raft group, and a group's *marks* are its vote and its log positions.
+//! A group's *marks* are its vote and its log positions.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -25,19 +25,21 @@ use super::segment::{self, PREAMBLE_BYTES, Segment};
 pub const RECORDS: Target = Target::new("raft-log-records", fuzz_record);
 
 /// A log of several segments, with arbitrary records that have valid checksums, and a torn tail.
-pub const SEGMENTS: Target = Target::new("raft-log-segments", fuzz_segments).rounds(3_000).allocates(4 << 20);
+pub const SEGMENTS: Target =
+    Target::new("raft-log-segments", fuzz_segments).input_count(3_000).allocated_bytes_max(4 << 20);
 
 /// One segment of arbitrary bytes. Only the checksum and the size in its preamble are made valid.
-pub const FILE: Target = Target::new("raft-log-file", fuzz_segment_file).rounds(5_000).allocates(1 << 20);
+pub const FILE: Target =
+    Target::new("raft-log-file", fuzz_segment_file).input_count(5_000).allocated_bytes_max(1 << 20);
 
 const SEGMENT_BYTES: u64 = 8 << 10;
 
 fn fuzz_record(input: &[u8]) -> bool {
     let Some((kind, body)) = input.split_first() else { return false };
-    let record = Record::decode(&Frame { gid: 5, kind: *kind, body });
+    let record = Record::decode(&Frame { group_id: 5, kind: *kind, body });
     if let Ok(Record::Header(groups)) = &record {
         let mut written = Vec::new();
-        MarksRecord::encode_all(groups.iter().map(|(gid, marks)| (*gid, marks)), &mut written);
+        MarksRecord::encode_all(groups.iter().map(|(group_id, marks)| (*group_id, marks)), &mut written);
         assert_eq!(MarksRecord::decode_all(&written).as_ref(), Ok(groups));
     }
     if let Ok(entry) = frame::decode_entry(Bytes::copy_from_slice(body)) {
@@ -52,7 +54,7 @@ fn fuzz_record(input: &[u8]) -> bool {
 
 /// A description of a log to build.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(crate) struct Script {
+pub(crate) struct LogScript {
     /// Oldest first.
     #[prost(message, repeated, tag = "1")]
     pub(crate) segments: Vec<ScriptSegment>,
@@ -76,7 +78,7 @@ pub(crate) struct ScriptSegment {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ScriptRecord {
     #[prost(uint32, tag = "1")]
-    pub(crate) gid: u32,
+    pub(crate) group_id: u32,
     #[prost(uint32, tag = "2")]
     pub(crate) kind: u32,
     #[prost(bytes = "vec", tag = "3")]
@@ -84,43 +86,50 @@ pub(crate) struct ScriptRecord {
 }
 
 /// Appends a record with any kind byte and a valid checksum.
-fn append_raw_record(buf: &mut Vec<u8>, seed: &Hasher, gid: u32, kind: u8, body: &[u8]) {
+fn append_raw_record(buf: &mut Vec<u8>, checksum_seed: &Hasher, group_id: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
     // Write the record with any valid kind, and then replace its kind byte and its checksum.
-    frame::append_record(buf, seed, gid, RecordKind::Forget, |buf| buf.extend_from_slice(body));
+    frame::append_record(buf, checksum_seed, group_id, RecordKind::Forget, |buf| buf.extend_from_slice(body));
     buf[start + 12] = kind;
-    let mut crc = seed.clone();
+    let mut crc = checksum_seed.clone();
     crc.update(&buf[start + 4..]);
     buf[start..start + 4].copy_from_slice(&crc.finalize().to_le_bytes());
 }
 
 fn fuzz_segments(input: &[u8]) -> bool {
-    let Ok(script) = Script::decode(input) else { return false };
+    let Ok(script) = LogScript::decode(input) else { return false };
     let disk = MemoryDisk::default();
     let dir = Path::new("log");
     let mut replay = Replay::new(4 * SEGMENT_BYTES);
     let mut end = 0;
     for (number, script_segment) in script.segments.iter().take(4).enumerate() {
-        let seq = number as u32 + 1;
-        let (segment, begin) = {
+        let segment_number = number as u32 + 1;
+        let (segment, header_end) = {
             let spare = dir.join("spare");
             let file = disk.create(&spare, SEGMENT_BYTES).expect("a file in memory");
-            let groups = replay.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
-            match Segment::create(&disk, dir, (spare, file), seq, script_segment.previous_end.unwrap_or(end), groups) {
+            let groups = replay.groups.iter().map(|(group_id, (marks, _))| (*group_id, marks));
+            match Segment::create(
+                &disk,
+                dir,
+                (spare, file),
+                segment_number,
+                script_segment.previous_end.unwrap_or(end),
+                groups,
+            ) {
                 Ok(created) => created,
                 // The header, with the marks of all groups, does not fit in the segment.
                 Err(_) => return true,
             }
         };
         let mut buf = Vec::new();
-        let mut at = begin;
+        let mut at = header_end;
         if let Some(header) = &script_segment.header {
             at = PREAMBLE_BYTES;
             append_raw_record(&mut buf, &segment.checksum_seed, frame::NO_GROUP, RecordKind::Header as u8, header);
         }
         for record in &script_segment.records {
             let before = buf.len();
-            append_raw_record(&mut buf, &segment.checksum_seed, record.gid, record.kind as u8, &record.body);
+            append_raw_record(&mut buf, &segment.checksum_seed, record.group_id, record.kind as u8, &record.body);
             if at + buf.len() as u64 > SEGMENT_BYTES {
                 buf.truncate(before);
                 break;
@@ -147,11 +156,11 @@ fn fuzz_segments(input: &[u8]) -> bool {
 /// finds the same.
 fn check_recovery(disk: &MemoryDisk, dir: &Path) -> bool {
     let Ok(first) = recover::recover(disk, dir, SEGMENT_BYTES) else { return false };
-    for (gid, (marks, locations)) in &first.groups {
+    for (group_id, (marks, locations)) in &first.groups {
         for index in marks.first_index..marks.next_index() {
             let location = locations.get(index).expect("no entry is missing");
             let segment = first.segments.iter().find(|segment| segment.seq == location.seq).expect("its segment");
-            let body = segment.read_record_body(*gid, location).expect("an entry that was read once");
+            let body = segment.read_record_body(*group_id, location).expect("an entry that was read once");
             if let Ok(entry) = frame::decode_entry(body) {
                 assert_eq!(entry.log_id.index, index);
             }
@@ -159,7 +168,7 @@ fn check_recovery(disk: &MemoryDisk, dir: &Path) -> bool {
     }
     let second = recover::recover(disk, dir, SEGMENT_BYTES).expect("what was settled is read again");
     let marks = |of: &RecoveredLog| -> BTreeMap<u32, GroupMarks> {
-        of.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect()
+        of.groups.iter().map(|(group_id, (marks, _))| (*group_id, marks.clone())).collect()
     };
     assert_eq!((marks(&first), first.end_offset), (marks(&second), second.end_offset));
     let Some(last) = first.segments.last() else { return false };
@@ -185,17 +194,18 @@ fn fuzz_segment_file(input: &[u8]) -> bool {
     bytes[40..44].copy_from_slice(&crc.finalize().to_le_bytes());
     let seq = u32::from_le_bytes([bytes[12], bytes[13], bytes[14], bytes[15]]);
     disk.put(&dir.join(segment::file_name(seq)), bytes);
-    let Ok(found) = recover::recover(&disk, dir, SEGMENT_BYTES) else { return false };
+    let Ok(recovered) = recover::recover(&disk, dir, SEGMENT_BYTES) else { return false };
     // Up to the recovered end, there are only records with valid checksums.
-    let segment = found.segments.first().expect("the file");
+    let segment = recovered.segments.first().expect("the file");
     let mut bytes = vec![0; SEGMENT_BYTES as usize];
     segment.file.read_exact_at(&mut bytes, 0).expect("memory");
     let mut at = PREAMBLE_BYTES as usize;
-    while at < found.end_offset as usize {
-        let frame = frame::parse(&bytes[at..found.end_offset as usize], &segment.checksum_seed).expect("a whole frame");
+    while at < recovered.end_offset as usize {
+        let frame =
+            frame::parse(&bytes[at..recovered.end_offset as usize], &segment.checksum_seed).expect("a whole frame");
         at += FRAME_HEAD_BYTES + frame.body.len();
     }
-    assert!(at == found.end_offset as usize && at <= written);
+    assert!(at == recovered.end_offset as usize && at <= written);
     check_recovery(&disk, dir)
 }
 
@@ -319,14 +329,14 @@ mod tests {
         }
     }
 
-    fn record(gid: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) -> ScriptRecord {
+    fn record(group_id: u32, kind: RecordKind, body: impl FnOnce(&mut Vec<u8>)) -> ScriptRecord {
         let mut bytes = Vec::new();
         body(&mut bytes);
-        ScriptRecord { gid, kind: kind as u32, body: bytes }
+        ScriptRecord { group_id, kind: kind as u32, body: bytes }
     }
 
-    fn entry(gid: u32, index: u64) -> ScriptRecord {
-        record(gid, RecordKind::Entry, |buf| {
+    fn entry(group_id: u32, index: u64) -> ScriptRecord {
+        record(group_id, RecordKind::Entry, |buf| {
             frame::put_log_id(buf, &log_id(1, index));
             buf.extend_from_slice(&[1, 0xff]);
         })
@@ -352,8 +362,8 @@ mod tests {
             frame::put_log_id(buf, &log_id(1, 2));
             buf.push(0);
         })]);
-        let one = Script { segments: vec![first.clone()], tail: vec![7; 40] };
-        let three = Script { segments: vec![first, second, third], tail: Vec::new() };
+        let one = LogScript { segments: vec![first.clone()], tail: vec![7; 40] };
+        let three = LogScript { segments: vec![first, second, third], tail: Vec::new() };
         fuzz::sweep(&SEGMENTS, &[one.encode_to_vec(), three.encode_to_vec()]);
     }
 
@@ -367,7 +377,7 @@ mod tests {
         let far = ScriptSegment { header: Some(header), ..ScriptSegment::default() };
         let early = ScriptSegment { previous_end: Some(7), ..ScriptSegment::default() };
         for segments in [vec![far], vec![ScriptSegment::default(), early]] {
-            let script = Script { segments, tail: Vec::new() };
+            let script = LogScript { segments, tail: Vec::new() };
             assert!(!SEGMENTS.check(&script.encode_to_vec()), "{script:?}");
         }
     }
@@ -392,7 +402,7 @@ mod tests {
         bytes.truncate(PREAMBLE_BYTES as usize);
         append_raw_record(&mut bytes, &seed, frame::NO_GROUP, RecordKind::Header as u8, &[]);
         for one in [entry(1, 0), entry(1, 1), entry(2, 0)] {
-            append_raw_record(&mut bytes, &seed, one.gid, one.kind as u8, &one.body);
+            append_raw_record(&mut bytes, &seed, one.group_id, one.kind as u8, &one.body);
         }
         fuzz::sweep(&FILE, &[bytes]);
     }

@@ -44,12 +44,16 @@ fn records_are_read_and_written_the_same() {
     let mut golden = golden_folder("log");
     let seed = Hasher::new_with_initial(0x0123_4567);
     // `golden.bytes` asserts that the current encoding equals the golden file, and returns the file's bytes.
-    let mut check = |name: &str, gid: u32, kind: RecordKind, record: Option<Record>, body: &dyn Fn(&mut Vec<u8>)| {
+    let mut check = |name: &str,
+                     group_id: u32,
+                     kind: RecordKind,
+                     record: Option<Record>,
+                     body: &dyn Fn(&mut Vec<u8>)| {
         let mut current_bytes = Vec::new();
-        frame::append_record(&mut current_bytes, &seed, gid, kind, body);
+        frame::append_record(&mut current_bytes, &seed, group_id, kind, body);
         let golden_bytes = golden.bytes(name, &current_bytes);
         let frame = frame::parse(&golden_bytes, &seed).unwrap();
-        assert_eq!((frame.gid, frame.kind, frame.size()), (gid, kind as u8, golden_bytes.len()), "{name}");
+        assert_eq!((frame.group_id, frame.kind, frame.size()), (group_id, kind as u8, golden_bytes.len()), "{name}");
         if let Some(record) = record {
             assert_eq!(Record::decode(&frame).unwrap(), record, "{name}");
         }
@@ -71,7 +75,7 @@ fn records_are_read_and_written_the_same() {
     let groups = vec![(5, sample_marks()), (6, GroupMarks::default())];
     let all = groups.clone();
     check("header", NO_GROUP, RecordKind::Header, Some(Record::Header(groups)), &|buf| {
-        MarksRecord::encode_all(all.iter().map(|(gid, marks)| (*gid, marks)), buf);
+        MarksRecord::encode_all(all.iter().map(|(group_id, marks)| (*group_id, marks)), buf);
     });
     check("vote", 5, RecordKind::Vote, Some(Record::Vote(sample_vote())), &|buf| frame::put_vote(buf, &sample_vote()));
     check("truncate", 5, RecordKind::Truncate, Some(Record::Truncate(Some(id))), &|buf| {
@@ -96,11 +100,11 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     let spare = dir.path().join("spare-1");
     let file = FileIo.create(&spare, 4_096).unwrap();
     let groups = [(5, sample_marks())];
-    let groups = groups.iter().map(|(gid, marks)| (*gid, marks));
+    let groups = groups.iter().map(|(group_id, marks)| (*group_id, marks));
     // Segment 3, whose predecessor ends at the offset 0x1234.
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
     let current_bytes = std::fs::read(&segment.path).unwrap();
-    let golden_bytes = golden.kept("begin", &current_bytes[..end as usize]);
+    let golden_bytes = golden.recorded_bytes("begin", &current_bytes[..end as usize]);
     let mask_random_bytes = |bytes: &[u8]| {
         let mut bytes = bytes[..end as usize].to_vec();
         [16..24, 40..44, 64..68].into_iter().for_each(|range: std::ops::Range<usize>| bytes[range].fill(0));

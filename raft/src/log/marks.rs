@@ -70,7 +70,7 @@ impl GroupMarks {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct MarksRecord {
     #[prost(uint32, tag = "1")]
-    gid: u32,
+    group_id: u32,
     #[prost(message, optional, tag = "2")]
     vote: Option<VoteRecord>,
     #[prost(message, optional, tag = "3")]
@@ -111,8 +111,8 @@ impl MarksRecord {
     /// Writes the marks of all groups.
     pub fn encode_all<'a>(groups: impl Iterator<Item = (u32, &'a GroupMarks)>, buf: &mut Vec<u8>) {
         let log_id = |id: LogId| LogIdRecord { term: id.leader_id.term, index: id.index };
-        let groups = groups.map(|(gid, marks)| MarksRecord {
-            gid,
+        let groups = groups.map(|(group_id, marks)| MarksRecord {
+            group_id,
             vote: marks.vote.map(|vote| VoteRecord {
                 term: vote.leader_id.term,
                 voted_for: vote.leader_id.voted_for,
@@ -147,7 +147,7 @@ impl MarksRecord {
                 last_log_id: group.last_log_id.map(log_id),
                 first_index: group.first_index,
             };
-            (group.gid, marks)
+            (group.group_id, marks)
         });
         Ok(groups.collect())
     }

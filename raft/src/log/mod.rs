@@ -19,7 +19,7 @@
 //! - A **segment** is one file of the log. It is **sealed** once the writer has moved on to the next one.
 //! - An entry is **live** until its group purges, truncates or forgets it. A live entry **pins** its segment.
 //! - The **marks** of a group are its vote, and the positions of its first, last, committed and purged entries.
-//! - A `gid` is a group's id in the log. Each replica that a node creates gets a new one.
+//! - A `group_id` is a group's id in the log. Each replica that a node creates gets a new one.
 //! - A **torn** write is one of which only a part reached the disk before a crash.
 //!
 //! # Invariants
@@ -93,7 +93,7 @@ pub use self::store::GroupLog;
 pub use crate::error::log::Error;
 
 #[cfg(any(test, feature = "fuzzing"))]
-pub(crate) use self::membership::{decode as membership_of, encode as put_membership};
+pub(crate) use self::membership::{decode as decode_membership, encode as encode_membership};
 
 /// Settings of a [`Log`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -203,9 +203,9 @@ impl Log {
             end = header_end;
         }
         metrics::set_segment_count(segments.len());
-        let marks = recovered.groups.iter().map(|(gid, (marks, _))| (*gid, marks.clone())).collect();
-        let groups = recovered.groups.into_iter().map(|(gid, (marks, locations))| {
-            (gid, Arc::new(LockedGroup { state: GroupState::recovered(marks, locations).into() }))
+        let marks = recovered.groups.iter().map(|(group_id, (marks, _))| (*group_id, marks.clone())).collect();
+        let groups = recovered.groups.into_iter().map(|(group_id, (marks, locations))| {
+            (group_id, Arc::new(LockedGroup { state: GroupState::recovered(marks, locations).into() }))
         });
         let shared = Arc::new(SharedLog {
             dir: dir.to_owned(),
@@ -231,16 +231,21 @@ impl Log {
         Ok(Log { shared, writer, _lock: lock })
     }
 
-    /// Returns the log of one group, which is empty for a new group. Panics if `gid` is `u32::MAX`, which is reserved.
-    pub fn group(&self, gid: u32) -> GroupLog {
-        assert_ne!(gid, frame::NO_GROUP, "not a group");
-        GroupLog::new(gid, self.shared.get_or_create_group(gid), self.shared.clone())
+    /// Returns the log of one group, which is empty for a new group. Panics if `group_id` is `u32::MAX`, which is
+    /// reserved.
+    pub fn group(&self, group_id: u32) -> GroupLog {
+        assert_ne!(group_id, frame::NO_GROUP, "not a group");
+        GroupLog::new(group_id, self.shared.get_or_create_group(group_id), self.shared.clone())
     }
 
     /// Returns the groups that have any state in the log, in ascending order.
     pub fn group_ids(&self) -> Vec<u32> {
         let groups = self.shared.groups();
-        groups.into_iter().filter(|(_, group)| group.lock().marks != Default::default()).map(|(gid, _)| gid).collect()
+        groups
+            .into_iter()
+            .filter(|(_, group)| group.lock().marks != Default::default())
+            .map(|(group_id, _)| group_id)
+            .collect()
     }
 
     /// Returns the vote and the last entry of each group that has a vote.
@@ -259,7 +264,12 @@ impl Log {
         Stats {
             segments,
             bytes,
-            pinned_bytes: self.shared.groups().into_iter().map(|(gid, group)| (gid, pinned(&group))).collect(),
+            pinned_bytes: self
+                .shared
+                .groups()
+                .into_iter()
+                .map(|(group_id, group)| (group_id, pinned(&group)))
+                .collect(),
             cached_bytes: self.shared.cached_bytes.load(Ordering::Relaxed),
             queued_bytes: self.shared.queue.queued_bytes(),
         }
@@ -310,9 +320,9 @@ struct SharedLog {
 }
 
 impl SharedLog {
-    fn get_or_create_group(&self, gid: u32) -> Arc<LockedGroup> {
+    fn get_or_create_group(&self, group_id: u32) -> Arc<LockedGroup> {
         let mut groups = self.groups.lock();
-        groups.entry(gid).or_insert_with(|| Arc::new(LockedGroup { state: Default::default() })).clone()
+        groups.entry(group_id).or_insert_with(|| Arc::new(LockedGroup { state: Default::default() })).clone()
     }
 
     fn groups(&self) -> BTreeMap<u32, Arc<LockedGroup>> {

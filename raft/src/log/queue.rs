@@ -44,7 +44,7 @@ pub enum WriteOp {
 /// A [`WriteOp`] of a group.
 pub struct WriteRequest {
     /// The group's id in the log.
-    pub gid: u32,
+    pub group_id: u32,
     pub op: WriteOp,
 }
 
@@ -132,7 +132,7 @@ impl WriteQueue {
     }
 
     /// Adds a request. Fails if the queue is closed.
-    pub fn push(&self, gid: u32, op: WriteOp) -> Result<(), Arc<Error>> {
+    pub fn push(&self, group_id: u32, op: WriteOp) -> Result<(), Arc<Error>> {
         let is_append = matches!(op, WriteOp::Append(..));
         let mut state = self.state.lock();
         if let Some(error) = &state.close_reason {
@@ -142,7 +142,7 @@ impl WriteQueue {
         state.total_pushed += 1;
         let wake = op.is_urgent() && !state.has_urgent_request;
         state.has_urgent_request |= wake;
-        state.requests.push_back(WriteRequest { gid, op });
+        state.requests.push_back(WriteRequest { group_id, op });
         drop(state);
         if wake {
             let wake = WakeWriterOnDrop(self.work_ready.clone());

@@ -48,9 +48,9 @@ pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<Recover
     let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     let mut end = 0;
     for (at, segment) in segments.iter().enumerate() {
-        let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
-        let content = replay.replay_segment(segment, sealed_end)?;
-        if sealed_end.is_none() {
+        let recorded_end = segments.get(at + 1).map(|next| next.previous_end);
+        let content = replay.replay_segment(segment, recorded_end)?;
+        if recorded_end.is_none() {
             repair_tail(segment, &content)?;
         }
         end = content.end_offset as u64;
@@ -87,7 +87,7 @@ fn reuse_spares(io: &dyn LogIo, dir: &Path, names: &[PathBuf], segment_bytes: u6
 
 /// The state built by replaying segments, oldest first.
 pub struct Replay {
-    /// The marks and entry locations of every group, by group id (`gid`).
+    /// The marks and entry locations of every group, by group id.
     pub groups: BTreeMap<u32, (GroupMarks, EntryLocations)>,
     has_first_header: bool,
     /// The most entries that could fit in the segments.
@@ -125,29 +125,29 @@ impl Replay {
 
     /// Checks that every live entry was found.
     pub fn check_complete(&self) -> Result<(), Error> {
-        for (gid, (marks, locations)) in &self.groups {
+        for (group_id, (marks, locations)) in &self.groups {
             let missing = |i: &u64| locations.get(*i).is_none_or(|location| location == RecordLocation::UNWRITTEN);
             if let Some(index) = (marks.first_index..marks.next_index()).find(missing) {
                 let purged = marks.purged.map(|id| id.index);
                 let last = marks.last_log_id.map(|id| id.index);
-                return Err(Error::MissingEntry { gid: *gid, index, purged, last });
+                return Err(Error::MissingEntry { group_id: *group_id, index, purged, last });
             }
         }
         Ok(())
     }
 
     /// Replays one segment. `recorded_end` is its end as recorded by the next segment, or `None` for the last segment.
-    pub fn replay_segment(&mut self, segment: &Segment, sealed_end: Option<u64>) -> Result<SegmentContent, Error> {
+    pub fn replay_segment(&mut self, segment: &Segment, recorded_end: Option<u64>) -> Result<SegmentContent, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })
         };
-        if sealed_end.is_some_and(|end| end > segment.file_bytes) {
+        if recorded_end.is_some_and(|end| end > segment.file_bytes) {
             return corrupt(0, "the file is shorter than the end recorded in the next segment".to_owned());
         }
-        if sealed_end.is_some_and(|end| end <= PREAMBLE_BYTES) {
+        if recorded_end.is_some_and(|end| end <= PREAMBLE_BYTES) {
             return corrupt(0, "the end recorded in the next segment lies before this one's header".to_owned());
         }
-        let mut bytes = vec![0; sealed_end.unwrap_or(segment.file_bytes) as usize];
+        let mut bytes = vec![0; recorded_end.unwrap_or(segment.file_bytes) as usize];
         segment.file.read_exact_at(&mut bytes, 0).map_err(Error::io("read", &segment.path))?;
 
         let mut at = PREAMBLE_BYTES as usize;
@@ -155,14 +155,14 @@ impl Replay {
         while at < bytes.len() {
             let frame = match frame::parse(&bytes[at..], &segment.checksum_seed) {
                 Ok(frame) => frame,
-                Err(_) if self.is_torn_end(segment, sealed_end, &bytes, at) => break,
+                Err(_) if self.is_torn_end(segment, recorded_end, &bytes, at) => break,
                 Err(reason) => return corrupt(at, reason.to_owned()),
             };
             let location = RecordLocation { seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
             let is_header = at as u64 == PREAMBLE_BYTES;
             let record = Record::decode(&frame);
             if let Err(reason) =
-                record.and_then(|record| self.replay_record(frame.gid, record, location, is_header, &mut durable))
+                record.and_then(|record| self.replay_record(frame.group_id, record, location, is_header, &mut durable))
             {
                 return corrupt(at, reason);
             }
@@ -172,15 +172,15 @@ impl Replay {
         Ok(SegmentContent { bytes, durable_offset: durable as usize, end_offset: at })
     }
 
-    fn is_torn_end(&self, segment: &Segment, sealed_end: Option<u64>, bytes: &[u8], at: usize) -> bool {
-        sealed_end.is_none()
+    fn is_torn_end(&self, segment: &Segment, recorded_end: Option<u64>, bytes: &[u8], at: usize) -> bool {
+        recorded_end.is_none()
             && at as u64 > PREAMBLE_BYTES
             && !frame::was_durable_beyond(bytes, at, &segment.checksum_seed)
     }
 
     fn replay_record(
         &mut self,
-        gid: u32,
+        group_id: u32,
         record: Record,
         location: RecordLocation,
         is_header: bool,
@@ -195,12 +195,12 @@ impl Replay {
                 return Ok(());
             }
             Record::Forget => {
-                self.groups.remove(&gid);
+                self.groups.remove(&group_id);
                 return Ok(());
             }
             _ => {}
         }
-        let (marks, locations) = self.groups.entry(gid).or_default();
+        let (marks, locations) = self.groups.entry(group_id).or_default();
         match record {
             Record::Entry(id) => {
                 marks.append(id)?;
@@ -235,11 +235,11 @@ impl Replay {
                 let locations = EntryLocations::unwritten(marks.first_index, marks.next_index());
                 (marks, locations)
             };
-            self.groups = groups.into_iter().map(|(gid, marks)| (gid, with_locations(marks))).collect();
+            self.groups = groups.into_iter().map(|(group_id, marks)| (group_id, with_locations(marks))).collect();
             return Ok(());
         }
-        let replayed = self.groups.iter().map(|(gid, (marks, _))| (*gid, marks));
-        match replayed.eq(groups.iter().map(|(gid, marks)| (*gid, marks))) {
+        let replayed = self.groups.iter().map(|(group_id, (marks, _))| (*group_id, marks));
+        match replayed.eq(groups.iter().map(|(group_id, marks)| (*group_id, marks))) {
             true => Ok(()),
             false => Err("the header does not match the earlier segments".to_owned()),
         }

@@ -144,12 +144,13 @@ impl Segment {
         Ok(Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end })
     }
 
-    /// Reads the body of the record at `location`. Checks its checksum, and that it belongs to the group with id `gid`.
-    pub fn read_record_body(&self, gid: u32, location: RecordLocation) -> io::Result<Bytes> {
+    /// Reads the body of the record at `location`. Checks its checksum, and that it belongs to the group with id
+    /// `group_id`.
+    pub fn read_record_body(&self, group_id: u32, location: RecordLocation) -> io::Result<Bytes> {
         let mut buf = vec![0; location.bytes as usize];
         self.file.read_exact_at(&mut buf, u64::from(location.offset))?;
-        let parsed = frame::parse(&buf, &self.checksum_seed).map(|f| (f.gid, f.size()));
-        if parsed != Ok((gid, buf.len())) {
+        let parsed = frame::parse(&buf, &self.checksum_seed).map(|f| (f.group_id, f.size()));
+        if parsed != Ok((group_id, buf.len())) {
             let reason = parsed.err().unwrap_or("found a different record");
             let message = format!("{} is damaged at offset {}: {reason}", self.path.display(), location.offset);
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));

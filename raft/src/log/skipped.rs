@@ -80,7 +80,7 @@ impl SkippedEntries {
     }
 
     /// Records that the entries up to `index` can no longer be skipped.
-    pub(crate) fn begin_applying(&self, index: u64) {
+    pub(crate) fn forbid_skips_up_to(&self, index: u64) {
         self.0.lock().applying_index = index;
     }
 

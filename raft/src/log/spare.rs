@@ -69,14 +69,14 @@ impl SpareFiles {
         let path = self.unused_path();
         let bytes = self.file_bytes;
         let used = Arc::new(AtomicU64::new(0));
-        let (hurry, hurry_signal) = mpsc::sync_channel(1);
+        let (create_now, create_now_signal) = mpsc::sync_channel(1);
         let used_bytes = used.clone();
         let create_file = move || {
-            wait_until_quiet(|| used_bytes.load(Ordering::Relaxed), &hurry_signal)?;
+            wait_until_quiet(|| used_bytes.load(Ordering::Relaxed), &create_now_signal)?;
             io.create(&path, bytes).map(|file| (path, file))
         };
         let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(create_file)?;
-        Ok(SpareFileTask { thread, segment_used_bytes: used, create_now: hurry })
+        Ok(SpareFileTask { thread, segment_used_bytes: used, create_now })
     }
 
     /// Returns a spare file, and creates one if necessary.
@@ -84,8 +84,8 @@ impl SpareFiles {
         if let Some(spare) = self.ready.take() {
             return Ok(spare);
         }
-        if let Some(SpareFileTask { thread, create_now: hurry, .. }) = self.task.take() {
-            let _ = hurry.try_send(());
+        if let Some(SpareFileTask { thread, create_now, .. }) = self.task.take() {
+            let _ = create_now.try_send(());
             if let Ok(Ok(spare)) = thread.join() {
                 return Ok(spare);
             }
@@ -137,8 +137,8 @@ impl SpareFiles {
 impl Drop for SpareFiles {
     fn drop(&mut self) {
         // Finish creating the file before another process can lock the directory.
-        if let Some(SpareFileTask { thread, create_now: hurry, .. }) = self.task.take() {
-            drop(hurry);
+        if let Some(SpareFileTask { thread, create_now, .. }) = self.task.take() {
+            drop(create_now);
             drop(thread.join());
         }
     }
@@ -146,10 +146,10 @@ impl Drop for SpareFiles {
 
 /// Waits until the `used` bytes of the segment hardly change, or until `create_now_signal` arrives. Fails if it is
 /// cancelled.
-fn wait_until_quiet(mut used: impl FnMut() -> u64, hurry_signal: &Receiver<()>) -> io::Result<()> {
+fn wait_until_quiet(mut used: impl FnMut() -> u64, create_now_signal: &Receiver<()>) -> io::Result<()> {
     let mut before = used();
     loop {
-        match hurry_signal.recv_timeout(QUIET_FOR) {
+        match create_now_signal.recv_timeout(QUIET_FOR) {
             Ok(()) => return Ok(()),
             Err(RecvTimeoutError::Disconnected) => return Err(io::ErrorKind::Interrupted.into()),
             Err(RecvTimeoutError::Timeout) => {}

@@ -1,5 +1,5 @@
-//! Implements openraft's log storage for one group, on the log that all groups share. `gid` is the group's id in that
-//! log, and its *marks* are its vote and log positions.
+//! Implements openraft's log storage for one group, on the log that all groups share. `group_id` is the group's id in
+//! that log, and its *marks* are its vote and log positions.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -30,15 +30,15 @@ use crate::types::TypeConfig;
 /// Errors are final: either the log has stopped, or the caller violated a precondition.
 #[derive(Clone)]
 pub struct GroupLog {
-    gid: u32,
+    group_id: u32,
     group: Arc<LockedGroup>,
     shared: Arc<SharedLog>,
     skipped: Arc<SkippedEntries>,
 }
 
 impl GroupLog {
-    pub(super) fn new(gid: u32, group: Arc<LockedGroup>, shared: Arc<SharedLog>) -> GroupLog {
-        GroupLog { gid, group, shared, skipped: Arc::default() }
+    pub(super) fn new(group_id: u32, group: Arc<LockedGroup>, shared: Arc<SharedLog>) -> GroupLog {
+        GroupLog { group_id, group, shared, skipped: Arc::default() }
     }
 
     /// Returns the same log, except that replication reads the `skipped` entries as blank ones. An operator skips an
@@ -53,8 +53,8 @@ impl GroupLog {
         Ok(entries)
     }
 
-    pub fn gid(&self) -> u32 {
-        self.gid
+    pub fn group_id(&self) -> u32 {
+        self.group_id
     }
 
     /// Panics if an [invariant](super#invariants) of the log is broken for this group. It visits every live entry, so
@@ -71,7 +71,7 @@ impl GroupLog {
     ///
     /// Call it between stopping a group and opening it again.
     pub async fn flush(&self) -> io::Result<()> {
-        self.shared.queue_and_wait(self.gid, WriteOp::Barrier).await
+        self.shared.queue_and_wait(self.group_id, WriteOp::Barrier).await
     }
 
     /// Durably deletes the group's entries and its vote. Use it only for a replica that has left this node permanently.
@@ -88,7 +88,7 @@ impl GroupLog {
 
     /// Queues a request for the log's writer thread. Hold the group's lock if the request changes the group.
     fn queue_write(&self, op: WriteOp) -> io::Result<()> {
-        self.shared.queue.push(self.gid, op).map_err(io::Error::other)
+        self.shared.queue.push(self.group_id, op).map_err(io::Error::other)
     }
 
     /// Plans a read of the entries in `start..end` that the log has: older ones from disk, newer ones from the cache.
@@ -98,8 +98,13 @@ impl GroupLog {
         let start = start.max(state.marks.first_index);
         let end = end.min(state.marks.next_index());
         let first_cached = state.first_cached_index().max(start);
-        let mut plan =
-            ReadPlan { gid: self.gid, start, locations: Vec::new(), segments: BTreeMap::new(), cached: Vec::new() };
+        let mut plan = ReadPlan {
+            group_id: self.group_id,
+            start,
+            locations: Vec::new(),
+            segments: BTreeMap::new(),
+            cached: Vec::new(),
+        };
         let mut bytes = 0;
         let mut fits = |entry_size: usize| {
             bytes += entry_size;
@@ -127,7 +132,7 @@ impl GroupLog {
 
 impl fmt::Debug for GroupLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("GroupLog").field("gid", &self.gid).finish_non_exhaustive()
+        f.debug_struct("GroupLog").field("group_id", &self.group_id).finish_non_exhaustive()
     }
 }
 
@@ -254,7 +259,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
 /// A consistent view of the entries to read: their locations on disk, then the cached ones.
 struct ReadPlan {
-    gid: u32,
+    group_id: u32,
     start: u64,
     locations: Vec<RecordLocation>,
     segments: BTreeMap<u32, Arc<Segment>>,
@@ -264,7 +269,7 @@ struct ReadPlan {
 impl ReadPlan {
     /// Reads the entries on disk on a blocking thread, and appends the cached ones.
     async fn read(self) -> io::Result<Vec<Entry>> {
-        let ReadPlan { gid, start, locations, segments, cached } = self;
+        let ReadPlan { group_id, start, locations, segments, cached } = self;
         if locations.is_empty() {
             return Ok(cached);
         }
@@ -275,7 +280,7 @@ impl ReadPlan {
                     let message = format!("{} at offset {}: {message}", segment.path.display(), location.offset);
                     io::Error::new(io::ErrorKind::InvalidData, message)
                 };
-                let entry = frame::decode_entry(segment.read_record_body(gid, location)?).map_err(damaged)?;
+                let entry = frame::decode_entry(segment.read_record_body(group_id, location)?).map_err(damaged)?;
                 match entry.log_id.index == index {
                     true => Ok(entry),
                     false => Err(damaged(format!("entry {} instead of {index}", entry.log_id.index))),
@@ -290,14 +295,14 @@ impl ReadPlan {
 
     /// Splits the plan into disk reads of about `bytes` each, and the cached entries.
     fn split(self, bytes: usize) -> (Vec<ReadPlan>, Vec<Entry>) {
-        let ReadPlan { gid, start, locations, segments, cached } = self;
+        let ReadPlan { group_id, start, locations, segments, cached } = self;
         let mut parts: Vec<ReadPlan> = Vec::new();
         let mut part_bytes = usize::MAX;
         for (index, location) in (start..).zip(locations) {
             if part_bytes >= bytes {
                 part_bytes = 0;
                 let segments = BTreeMap::new();
-                parts.push(ReadPlan { gid, start: index, locations: Vec::new(), segments, cached: Vec::new() });
+                parts.push(ReadPlan { group_id, start: index, locations: Vec::new(), segments, cached: Vec::new() });
             }
             let part = parts.last_mut().expect("one was just begun");
             part.locations.push(location);
@@ -310,9 +315,13 @@ impl ReadPlan {
 
 impl SharedLog {
     /// Queues a request that changes no group's state, and waits for the writer's reply.
-    pub(super) async fn queue_and_wait(&self, gid: u32, op: impl FnOnce(ReplySender) -> WriteOp) -> io::Result<()> {
+    pub(super) async fn queue_and_wait(
+        &self,
+        group_id: u32,
+        op: impl FnOnce(ReplySender) -> WriteOp,
+    ) -> io::Result<()> {
         let (done, reply) = oneshot::channel();
-        self.queue.push(gid, op(done)).map_err(io::Error::other)?;
+        self.queue.push(group_id, op(done)).map_err(io::Error::other)?;
         writer_result(reply.await)
     }
 }

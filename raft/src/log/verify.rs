@@ -49,17 +49,17 @@ impl OfflineLogReader {
     }
 
     /// Returns the id of a group's last entry.
-    pub fn last_log_id(&self, gid: u32) -> Option<LogId> {
-        self.replay.groups.get(&gid)?.0.last_log_id
+    pub fn last_log_id(&self, group_id: u32) -> Option<LogId> {
+        self.replay.groups.get(&group_id)?.0.last_log_id
     }
 
     /// Reads one entry of a group.
-    pub fn read_entry(&self, gid: u32, index: u64) -> io::Result<Entry> {
+    pub fn read_entry(&self, group_id: u32, index: u64) -> io::Result<Entry> {
         let missing = || io::Error::other("the entry is not in the log");
         let location =
-            self.replay.groups.get(&gid).and_then(|(_, locations)| locations.get(index)).ok_or_else(missing)?;
+            self.replay.groups.get(&group_id).and_then(|(_, locations)| locations.get(index)).ok_or_else(missing)?;
         let segment = self.segments.iter().find(|segment| segment.seq == location.seq).ok_or_else(missing)?;
-        frame::decode_entry(segment.read_record_body(gid, location)?).map_err(io::Error::other)
+        frame::decode_entry(segment.read_record_body(group_id, location)?).map_err(io::Error::other)
     }
 }
 
@@ -67,22 +67,25 @@ impl OfflineLogReader {
 pub fn check_log(dir: &Path) -> io::Result<LogReport> {
     let mut report = LogReport::default();
     let names = ReadOnlyIo.list(dir)?;
-    let mut seqs: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
-    seqs.sort_unstable();
-    report.segments = seqs.len();
+    let mut segment_numbers: Vec<u32> = names.iter().filter_map(|name| segment::parse_file_name(name)).collect();
+    segment_numbers.sort_unstable();
+    report.segments = segment_numbers.len();
     match replay(dir, &names, &mut report) {
         Ok(OfflineLogReader { replay, .. }) => {
             // A group's marks are its vote and log positions. Groups that have none are left out.
             let purged = |marks: &GroupMarks| marks.purged.map_or(0, |id| id.index);
             let groups = replay.groups.iter().filter(|(_, (marks, _))| *marks != GroupMarks::default());
-            report.groups =
-                Some(groups.map(|(gid, (marks, _))| (*gid, GroupSummary { purged_index: purged(marks) })).collect());
+            report.groups = Some(
+                groups
+                    .map(|(group_id, (marks, _))| (*group_id, GroupSummary { purged_index: purged(marks) }))
+                    .collect(),
+            );
         }
         Err(first) => {
             let reported_path = error_path(&first).map(Path::to_owned);
             report.damage.push(first);
             // Look for damage in the other segments, although checks across segments are no longer possible.
-            check_segments_separately(dir, &seqs, reported_path.as_deref(), &mut report);
+            check_segments_separately(dir, &segment_numbers, reported_path.as_deref(), &mut report);
         }
     }
     Ok(report)
@@ -93,10 +96,10 @@ fn replay(dir: &Path, names: &[PathBuf], report: &mut LogReport) -> Result<Offli
     let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
         // The next segment records where this one ends. `None` means that this is the last segment.
-        let sealed_end = segments.get(at + 1).map(|next| next.previous_end);
-        let content = replay.replay_segment(segment, sealed_end)?;
+        let recorded_end = segments.get(at + 1).map(|next| next.previous_end);
+        let content = replay.replay_segment(segment, recorded_end)?;
         report.records += check_records(segment, &content.bytes[..content.end_offset])?;
-        if sealed_end.is_none() && content.torn_bytes() > 0 {
+        if recorded_end.is_none() && content.torn_bytes() > 0 {
             report.torn_write = Some((segment.path.clone(), content.end_offset as u64, content.torn_bytes() as u64));
         }
     }
@@ -121,21 +124,26 @@ fn check_records(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
 }
 
 /// Checks each segment separately, except the one that was already reported.
-fn check_segments_separately(dir: &Path, seqs: &[u32], reported_path: Option<&Path>, report: &mut LogReport) {
+fn check_segments_separately(
+    dir: &Path,
+    segment_numbers: &[u32],
+    reported_path: Option<&Path>,
+    report: &mut LogReport,
+) {
     let mut end_recorded_by_next: Option<u64> = None;
-    let opened: Vec<_> = seqs.iter().map(|seq| Segment::open(&ReadOnlyIo, dir, *seq)).collect();
-    let bytes = opened.iter().flatten().map(|segment| segment.file_bytes).sum();
+    let opened: Vec<_> = segment_numbers.iter().map(|seq| Segment::open(&ReadOnlyIo, dir, *seq)).collect();
+    let total_file_bytes = opened.iter().flatten().map(|segment| segment.file_bytes).sum();
     for (position, segment) in opened.into_iter().enumerate().rev() {
-        let sealed_end = end_recorded_by_next.take();
-        let is_last = position + 1 == seqs.len();
+        let recorded_end = end_recorded_by_next.take();
+        let is_last = position + 1 == segment_numbers.len();
         match segment {
             Ok(segment) => {
                 end_recorded_by_next = Some(segment.previous_end);
-                if reported_path == Some(&segment.path) || (sealed_end.is_none() && !is_last) {
+                if reported_path == Some(&segment.path) || (recorded_end.is_none() && !is_last) {
                     continue;
                 }
                 // Replay it as the first segment of a log, so that earlier segments do not matter.
-                if let Err(error) = Replay::new(bytes).replay_segment(&segment, sealed_end) {
+                if let Err(error) = Replay::new(total_file_bytes).replay_segment(&segment, recorded_end) {
                     report.damage.push(error);
                 }
             }

@@ -75,8 +75,8 @@ enum Durability {
 impl Writer {
     /// Continues at offset `end` of the last segment in `shared`. Everything before that is durable.
     pub fn new(shared: Arc<SharedLog>, spares: SpareFiles, end: u64, marks: BTreeMap<u32, GroupMarks>) -> Writer {
-        let mut sealed: VecDeque<u32> = shared.segments.lock().keys().copied().collect();
-        let last = sealed.pop_back().expect("a log has a segment");
+        let mut full_segments: VecDeque<u32> = shared.segments.lock().keys().copied().collect();
+        let last = full_segments.pop_back().expect("a log has a segment");
         let segment = shared.segments.lock()[&last].clone();
         Writer {
             shared,
@@ -84,7 +84,7 @@ impl Writer {
             segment,
             write_offset: end,
             synced_offset: end,
-            full_segments: sealed,
+            full_segments,
             marks,
             buf: Vec::new(),
             batch_locations: Vec::new(),
@@ -123,9 +123,9 @@ impl Writer {
         self.flush(if needs_sync { Durability::Synced } else { Durability::Unsynced })?;
         self.metrics.record_batch_requests(batch.len());
         self.handled_requests += batch.len() as u64;
-        for entries in self.batch_locations.chunk_by(|(gid, ..), (next_gid, ..)| gid == next_gid) {
-            let (gid, ..) = entries[0];
-            let group = self.shared.get_or_create_group(gid);
+        for entries in self.batch_locations.chunk_by(|(group_id, ..), (next_group_id, ..)| group_id == next_group_id) {
+            let (group_id, ..) = entries[0];
+            let group = self.shared.get_or_create_group(group_id);
             let mut state = group.lock();
             entries.iter().for_each(|(_, id, location)| state.record_written(*id, *location));
         }
@@ -156,36 +156,41 @@ impl Writer {
 
     /// Encodes one request. Returns whether it needs a sync.
     fn encode(&mut self, request: &WriteRequest) -> Result<bool, Error> {
-        let gid = request.gid;
+        let group_id = request.group_id;
         match &request.op {
             WriteOp::Append(entries, _) => {
                 for entry in entries {
-                    let location = self.encode_record(gid, RecordKind::Entry, &|buf| frame::put_entry(buf, entry))?;
-                    self.batch_locations.push((gid, entry.log_id, location));
-                    let marks = self.marks.entry(gid).or_default();
+                    let location =
+                        self.encode_record(group_id, RecordKind::Entry, &|buf| frame::put_entry(buf, entry))?;
+                    self.batch_locations.push((group_id, entry.log_id, location));
+                    let marks = self.marks.entry(group_id).or_default();
                     marks.append(entry.log_id).expect("checked when it was queued");
                 }
             }
             WriteOp::Vote(vote, _) => {
-                self.encode_record(gid, RecordKind::Vote, &|buf| frame::put_vote(buf, vote))?;
+                self.encode_record(group_id, RecordKind::Vote, &|buf| frame::put_vote(buf, vote))?;
                 self.has_unsynced_vote = true;
-                self.marks.entry(gid).or_default().vote = Some(*vote);
+                self.marks.entry(group_id).or_default().vote = Some(*vote);
             }
             WriteOp::Truncate(after) => {
-                self.encode_record(gid, RecordKind::Truncate, &|buf| frame::put_optional_log_id(buf, after.as_ref()))?;
-                self.marks.entry(gid).or_default().truncate(*after);
+                self.encode_record(group_id, RecordKind::Truncate, &|buf| {
+                    frame::put_optional_log_id(buf, after.as_ref())
+                })?;
+                self.marks.entry(group_id).or_default().truncate(*after);
             }
             WriteOp::Purge(upto) => {
-                self.encode_record(gid, RecordKind::Purge, &|buf| frame::put_log_id(buf, upto))?;
-                self.marks.entry(gid).or_default().purge(*upto);
+                self.encode_record(group_id, RecordKind::Purge, &|buf| frame::put_log_id(buf, upto))?;
+                self.marks.entry(group_id).or_default().purge(*upto);
             }
             WriteOp::Committed(id) => {
-                self.encode_record(gid, RecordKind::Committed, &|buf| frame::put_optional_log_id(buf, id.as_ref()))?;
-                self.marks.entry(gid).or_default().committed = *id;
+                self.encode_record(group_id, RecordKind::Committed, &|buf| {
+                    frame::put_optional_log_id(buf, id.as_ref())
+                })?;
+                self.marks.entry(group_id).or_default().committed = *id;
             }
             WriteOp::Forget(_) => {
-                self.encode_record(gid, RecordKind::Forget, &|_| {})?;
-                self.marks.remove(&gid);
+                self.encode_record(group_id, RecordKind::Forget, &|_| {})?;
+                self.marks.remove(&group_id);
             }
             WriteOp::BeginScrub(path, _) => {
                 self.flush(Durability::Synced)?;
@@ -202,7 +207,7 @@ impl Writer {
     /// Encodes a record and returns its future location. Starts a new segment if the current one is full.
     fn encode_record(
         &mut self,
-        gid: u32,
+        group_id: u32,
         kind: RecordKind,
         body: &dyn Fn(&mut Vec<u8>),
     ) -> Result<RecordLocation, Error> {
@@ -213,7 +218,7 @@ impl Writer {
                 self.encode_batch_start();
             }
             let record_start = self.buf.len();
-            frame::append_record(&mut self.buf, &self.segment.checksum_seed, gid, kind, body);
+            frame::append_record(&mut self.buf, &self.segment.checksum_seed, group_id, kind, body);
             if self.write_offset + self.buf.len() as u64 <= self.segment.file_bytes {
                 let offset = self.write_offset as usize + record_start;
                 let bytes = self.buf.len() - record_start;
@@ -283,7 +288,7 @@ impl Writer {
     fn start_segment(&mut self) -> Result<(), Error> {
         let spare = self.spares.take_or_create()?;
         let seq = self.segment.seq.checked_add(1).expect("2^32 segments");
-        let groups = self.marks.iter().map(|(gid, marks)| (*gid, marks));
+        let groups = self.marks.iter().map(|(group_id, marks)| (*group_id, marks));
         let io = &*self.shared.io;
         let dir = &self.shared.dir;
         crash::point("segment-taken");
@@ -364,14 +369,14 @@ impl Writer {
         let segment = self.shared.segments.lock()[&seq].clone();
         let mut moved = Vec::new();
         let mut bytes = 0;
-        for (gid, group) in self.shared.groups() {
+        for (group_id, group) in self.shared.groups() {
             let live = group.lock().locations.in_segment(seq);
             for (index, old) in live {
                 if bytes >= bytes_max {
                     break;
                 }
-                let body = segment.read_record_body(gid, old).map_err(Error::io("read", &segment.path))?;
-                let new = self.encode_record(gid, RecordKind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
+                let body = segment.read_record_body(group_id, old).map_err(Error::io("read", &segment.path))?;
+                let new = self.encode_record(group_id, RecordKind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
                 bytes += u64::from(new.bytes);
                 moved.push((group.clone(), index, old, new));
             }
@@ -442,7 +447,7 @@ fn reply_to_batch(batch: &mut Vec<WriteRequest>) {
     let mut appended = BTreeMap::new();
     for request in batch.drain(..) {
         match request.op {
-            WriteOp::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.gid, done)),
+            WriteOp::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.group_id, done)),
             WriteOp::Append(_, done) => done.io_completed(Ok(())),
             WriteOp::Vote(_, done)
             | WriteOp::Forget(done)

@@ -363,7 +363,8 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         if self.factory.outgoing_copies.is_paused(self.target_replica_id, Instant::now()) {
             return Err(failed(COPY_PAUSED));
         }
-        let pacer = self.factory.host.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
+        let bandwidth_limiter =
+            self.factory.host.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
         let transfer = self
             .factory
             .outgoing_copies
@@ -372,7 +373,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
             () = transfer.wait_until_abandoned() => return Err(failed(COPY_PAUSED)),
-            sent = super::snapshot::send(self, vote, rows, pacer, &transfer) => sent,
+            sent = super::snapshot::send(self, vote, rows, bandwidth_limiter, &transfer) => sent,
         };
         drop(hold);
         let reason = match sent {
@@ -386,7 +387,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                 reason
             }
         };
-        crate::metrics::snapshot_failed(self.factory.partition);
+        crate::metrics::count_snapshot_failed(self.factory.partition);
         tracing::warn!(partition = self.factory.partition, peer = self.address, reason, "cannot send a snapshot");
         Err(failed(&reason))
     }

@@ -218,7 +218,7 @@ impl PeerLinks {
         let dialer = self.dialer.clone();
         let to = address.to_owned();
         let connector = tower::service_fn(move |_| dialer.clone().dial(node, to.clone()));
-        let client = client(endpoint(address)?.connect_with_connector_lazy(connector));
+        let client = new_peer_client(build_endpoint(address)?.connect_with_connector_lazy(connector));
         queries.insert(key, client.clone());
         Ok(client)
     }
@@ -429,17 +429,13 @@ impl From<ConnectError> for String {
 }
 
 /// Tests whether a new connection to the member succeeds, including the admission check.
-pub(crate) fn probe<'a>(
-    dialer: &'a Dialer,
-    to: &'a Member,
-    deadline: Duration,
-) -> BoxFuture<'a, Result<(), CallError>> {
+pub(crate) fn probe<'a>(dialer: &'a Dialer, to: &'a Member, timeout: Duration) -> BoxFuture<'a, Result<(), CallError>> {
     Box::pin(async move {
-        match tokio::time::timeout(deadline, connect(dialer, to.node, &to.peer_endpoint)).await {
+        match tokio::time::timeout(timeout, connect(dialer, to.node, &to.peer_endpoint)).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(ConnectError::Refused(reason))) => Err(CallError::Refused(reason)),
             Ok(Err(ConnectError::Unreachable(reason))) => Err(CallError::Unreachable(reason)),
-            Err(_) => Err(CallError::Unreachable(format!("no answer within {deadline:?}"))),
+            Err(_) => Err(CallError::Unreachable(format!("no answer within {timeout:?}"))),
         }
     })
 }
@@ -447,9 +443,9 @@ pub(crate) fn probe<'a>(
 /// Connects to a peer, and checks its admission.
 pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, ConnectError> {
     // The channel must not reconnect by itself: it could reach a process that was never checked.
-    let mut first = Some((dialer.clone(), address.to_owned()));
+    let mut unused_attempt = Some((dialer.clone(), address.to_owned()));
     let connector = tower::service_fn(move |_| {
-        let first = first.take();
+        let first = unused_attempt.take();
         async move {
             match first {
                 Some((dialer, to)) => dialer.dial(node, to).await,
@@ -457,8 +453,8 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
             }
         }
     });
-    let channel = endpoint(address).map_err(ConnectError::Refused)?.connect_with_connector(connector).await;
-    let mut client = channel.map(client).map_err(|error| {
+    let channel = build_endpoint(address).map_err(ConnectError::Refused)?.connect_with_connector(connector).await;
+    let mut client = channel.map(new_peer_client).map_err(|error| {
         let reason = format!("connect to {address}: {}", error_chain(&error));
         // The transport reports a rejection as `InvalidData`.
         let mut causes = std::iter::successors(std::error::Error::source(&error), |cause| cause.source());
@@ -473,7 +469,7 @@ pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result
     Ok(client)
 }
 
-fn endpoint(address: &str) -> Result<Endpoint, String> {
+fn build_endpoint(address: &str) -> Result<Endpoint, String> {
     Ok(Endpoint::from_shared(format!("http://{address}"))
         .map_err(|e| format!("address {address:?}: {e}"))?
         .connect_timeout(CONNECT_TIMEOUT)
@@ -484,7 +480,7 @@ fn endpoint(address: &str) -> Result<Endpoint, String> {
         .initial_connection_window_size(8 << 20))
 }
 
-fn client(channel: Channel) -> PeerClient<Channel> {
+fn new_peer_client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).max_encoding_message_size(MESSAGE_BYTES_MAX)
 }
 

@@ -18,11 +18,11 @@ impl LogThrottle {
     pub(super) fn should_log(&self, subject: &str, now: Instant) -> bool {
         let mut logged = self.0.lock();
         logged.retain(|_, at| now.duration_since(*at) < INTERVAL);
-        let due = logged.len() < SUBJECTS_MAX && !logged.contains_key(subject);
-        if due {
+        let may_log = logged.len() < SUBJECTS_MAX && !logged.contains_key(subject);
+        if may_log {
             logged.insert(subject.to_owned(), now);
         }
-        due
+        may_log
     }
 }
 

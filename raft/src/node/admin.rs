@@ -9,11 +9,11 @@ use crate::node::host::NodeInner;
 use crate::node::leaders::hints;
 use crate::status::Health;
 use crate::types::{Leader, Member};
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 use crate::wire::{self, AdminReply};
 
-fn reply(kind: Kind, reason: impl ToString) -> AdminReply {
+fn reply(kind: AdminResult, reason: impl ToString) -> AdminReply {
     AdminReply { result: kind.into(), reason: reason.to_string(), ..AdminReply::default() }
 }
 
@@ -26,11 +26,11 @@ pub(crate) async fn handle(node: Arc<NodeInner>, partition: u32, request: wire::
 }
 
 async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminRequest) -> AdminReply {
-    let Some(action) = request.action else { return reply(Kind::Refused, "unknown request") };
+    let Some(action) = request.action else { return reply(AdminResult::Refused, "unknown request") };
     let Some(group) = node.groups.get(partition as usize).cloned() else {
-        return reply(Kind::Refused, format!("there is no partition {partition} here"));
+        return reply(AdminResult::Refused, format!("there is no partition {partition} here"));
     };
-    let yes_no = |yes: bool| reply(if yes { Kind::Ok } else { Kind::No }, "");
+    let yes_no = |yes: bool| reply(if yes { AdminResult::Ok } else { AdminResult::No }, "");
     match action {
         // Asks whether this node has ever received a message from the node that has `replica`.
         Action::Heard(replica) => yes_no(node.identity.has_heard_from_node(crate::types::node_of_replica(replica))),
@@ -41,13 +41,13 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         }
         Action::Create(replica) => {
             match node.create_replica_for_cluster(request.cluster_id, &group, replica, request.term).await {
-                Ok(()) => reply(Kind::Ok, ""),
-                Err(error) => reply(Kind::Refused, error),
+                Ok(()) => reply(AdminResult::Ok, ""),
+                Err(error) => reply(AdminResult::Refused, error),
             }
         }
         Action::Destroy(replica) => match node.delete_replica(&group, replica).await {
-            Ok(()) => reply(Kind::Ok, ""),
-            Err(error) => reply(Kind::Refused, error),
+            Ok(()) => reply(AdminResult::Ok, ""),
+            Err(error) => reply(AdminResult::Refused, error),
         },
         Action::Add(member) => into_reply(membership::add_voter(&node, &group, member.into()).await),
         Action::Remove(id) => into_reply(membership::remove_node(&node, &group, id).await),
@@ -55,7 +55,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::Here(member) => {
             node.record_announced_address(member.into());
             let own_member = node.config.announce_addresses.then(|| node.config.member.clone().into());
-            AdminReply { leader: own_member, ..reply(Kind::Ok, "") }
+            AdminReply { leader: own_member, ..reply(AdminResult::Ok, "") }
         }
         // An operator corrects the addresses of a member.
         Action::Readdress(member) => into_reply(addresses::handle_readdress(&node, &group, member.into()).await),
@@ -63,7 +63,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::MaySkip(entry) => group
             .skipped_entries
             .check_skippable(entry.index, entry.digest)
-            .map_or_else(|reason| reply(Kind::Refused, reason), yes_no),
+            .map_or_else(|reason| reply(AdminResult::Refused, reason), yes_no),
         Action::Skip(entry) => {
             into_reply(crate::node::skip::record_local_skip(&node, &group, entry).map_err(ChangeError::Refused))
         }
@@ -90,7 +90,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         // The counters with which nodes detect a data directory that was replaced with an older copy.
         Action::Counters(theirs) => {
             node.counters.merge(theirs);
-            reply(Kind::Ok, "")
+            reply(AdminResult::Ok, "")
         }
         Action::Bootstrap(theirs) => into_reply(founding::check_peer_layout(&node, theirs)),
     }
@@ -98,33 +98,33 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
 
 fn into_reply(outcome: Result<(), ChangeError>) -> AdminReply {
     match outcome {
-        Ok(()) => reply(Kind::Ok, ""),
+        Ok(()) => reply(AdminResult::Ok, ""),
         Err(ChangeError::NotLeader { leader }) => {
-            AdminReply { leader: leader.map(|leader| Member::from(leader).into()), ..reply(Kind::NotLeader, "") }
+            AdminReply { leader: leader.map(|leader| Member::from(leader).into()), ..reply(AdminResult::NotLeader, "") }
         }
-        Err(ChangeError::Busy) => reply(Kind::Busy, ""),
-        Err(ChangeError::UnknownNode(node)) => reply(Kind::UnknownNode, node),
-        Err(ChangeError::Refused(reason)) => reply(Kind::Refused, reason),
-        Err(ChangeError::Permanent(reason)) => AdminReply { permanent: true, ..reply(Kind::Refused, reason) },
-        Err(ChangeError::TimedOut(reason)) => reply(Kind::TimedOut, reason),
-        Err(ChangeError::Unavailable(reason)) => reply(Kind::Unavailable, reason),
+        Err(ChangeError::Busy) => reply(AdminResult::Busy, ""),
+        Err(ChangeError::UnknownNode(node)) => reply(AdminResult::UnknownNode, node),
+        Err(ChangeError::Refused(reason)) => reply(AdminResult::Refused, reason),
+        Err(ChangeError::Permanent(reason)) => AdminReply { permanent: true, ..reply(AdminResult::Refused, reason) },
+        Err(ChangeError::TimedOut(reason)) => reply(AdminResult::TimedOut, reason),
+        Err(ChangeError::Unavailable(reason)) => reply(AdminResult::Unavailable, reason),
     }
 }
 
 /// Converts a reply back into the result that the peer had.
 pub(crate) fn into_result(reply: Result<AdminReply, CallError>) -> Result<(), ChangeError> {
     let reply = reply.map_err(|error| ChangeError::Unavailable(error.to_string()))?;
-    match Kind::try_from(reply.result) {
-        Ok(Kind::Ok) => Ok(()),
-        Ok(Kind::NotLeader) => {
+    match AdminResult::try_from(reply.result) {
+        Ok(AdminResult::Ok) => Ok(()),
+        Ok(AdminResult::NotLeader) => {
             Err(ChangeError::NotLeader { leader: reply.leader.map(|m| Leader::from(Member::from(m))) })
         }
-        Ok(Kind::Busy) => Err(ChangeError::Busy),
-        Ok(Kind::UnknownNode) => Err(ChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
-        Ok(Kind::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
-        Ok(Kind::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
-        Ok(Kind::Refused) if reply.permanent => Err(ChangeError::Permanent(reply.reason)),
-        Ok(Kind::No | Kind::Refused) => Err(ChangeError::Refused(reply.reason)),
+        Ok(AdminResult::Busy) => Err(ChangeError::Busy),
+        Ok(AdminResult::UnknownNode) => Err(ChangeError::UnknownNode(reply.reason.parse().unwrap_or(0))),
+        Ok(AdminResult::TimedOut) => Err(ChangeError::TimedOut(reply.reason)),
+        Ok(AdminResult::Unavailable) => Err(ChangeError::Unavailable(reply.reason)),
+        Ok(AdminResult::Refused) if reply.permanent => Err(ChangeError::Permanent(reply.reason)),
+        Ok(AdminResult::No | AdminResult::Refused) => Err(ChangeError::Refused(reply.reason)),
         Err(_) => Err(ChangeError::Refused(format!("unknown reply kind {}", reply.result))),
     }
 }

@@ -210,45 +210,45 @@ impl NodeInner {
         self: &Arc<Self>,
         cluster_id: u64,
         group: &Arc<GroupInner>,
-        replica: u64,
+        replica_id: u64,
         term: u64,
     ) -> Result<(), String> {
-        if node_of_replica(replica) == self.id() {
+        if node_of_replica(replica_id) == self.id() {
             let _guard = self.replica_lock.lock().await;
             self.check_or_adopt_cluster_id(cluster_id)?;
         }
-        self.create_replica(group, replica, term).await.map_err(|error| error.to_string())
+        self.create_replica(group, replica_id, term).await.map_err(|error| error.to_string())
     }
 
     /// Creates an empty replica, replacing any older one. `term` is that of the leader that asks, or 0 if unknown.
     pub(crate) async fn create_replica(
         self: &Arc<Self>,
         group: &Arc<GroupInner>,
-        replica: u64,
+        replica_id: u64,
         term: u64,
     ) -> Result<(), Error> {
         let refuse = |reason: String| Err(Error::Raft(reason));
-        if node_of_replica(replica) != self.id() {
-            return refuse(format!("replica {replica:#x} is not for node {}", self.id()));
+        if node_of_replica(replica_id) != self.id() {
+            return refuse(format!("replica {replica_id:#x} is not for node {}", self.id()));
         }
         let guard = self.replica_lock.lock().await;
         let group_dir = self.group_dir(group.partition);
         // Replica id 0 in `CURRENT` means that the replica was deleted.
         if let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica_id != 0) {
-            if existing.replica_id == replica && group.running_replica().is_ok() {
+            if existing.replica_id == replica_id && group.running_replica().is_ok() {
                 return Ok(());
             }
-            if existing.replica_id >= replica {
+            if existing.replica_id >= replica_id {
                 return refuse(format!(
-                    "cannot create replica {replica:#x}: this node already had replica {:#x}, which is not older",
+                    "cannot create replica {replica_id:#x}: this node already had replica {:#x}, which is not older",
                     existing.replica_id
                 ));
             }
             // Replica ids come from log indexes. A deposed leader can have a longer log than its successor, so its
             // request could have a higher id, and replace a voter that the successor has added.
-            if term != 0 && group.running_replica().is_ok_and(|present| present.newest_entry_term() > term) {
+            if term != 0 && group.running_replica().is_ok_and(|running| running.newest_entry_term() > term) {
                 return refuse(format!(
-                    "cannot create replica {replica:#x} in term {term}: replica {:#x} has entries of a later term",
+                    "cannot create replica {replica_id:#x} in term {term}: replica {:#x} has entries of a later term",
                     existing.replica_id
                 ));
             }
@@ -257,19 +257,19 @@ impl NodeInner {
         self.store_resources.check_file_limit(self.local_replica_count() + 1)?;
         let existing = group_dir.open_and_clean_up()?;
         let current = CurrentFile {
-            replica_id: replica,
+            replica_id,
             incarnation: existing.as_ref().map_or(0, |previous| previous.incarnation) + 1,
             rows_dir_number: existing.as_ref().map_or(0, |previous| previous.rows_dir_number) + 1,
         };
         group_dir.write_current_file(&current).map_err(|e| Error::io("write CURRENT", e))?;
-        tracing::info!(partition = group.partition, replica = format!("{replica:#x}"), "created a replica");
+        tracing::info!(partition = group.partition, replica = format!("{replica_id:#x}"), "created a replica");
         self.open_replica(group, group_dir, current).await
     }
 
     /// Deletes a replica that was removed from its group. Does nothing if it is not on this node.
-    pub(crate) async fn delete_replica(&self, group: &GroupInner, replica: u64) -> Result<(), Error> {
+    pub(crate) async fn delete_replica(&self, group: &GroupInner, replica_id: u64) -> Result<(), Error> {
         let guard = self.replica_lock.lock().await;
-        self.delete_replica_locked(&guard, group, replica).await
+        self.delete_replica_locked(&guard, group, replica_id).await
     }
 
     /// Like [`delete_replica`](Self::delete_replica), for a caller that holds `replica_lock`.
@@ -279,14 +279,14 @@ impl NodeInner {
         &self,
         _guard: &MutexGuard<'_, ()>,
         group: &GroupInner,
-        replica: u64,
+        replica_id: u64,
     ) -> Result<(), Error> {
-        let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica_id == replica) else {
+        let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica_id == replica_id) else {
             return Ok(());
         };
         let partition = group.partition;
         let group_dir = self.group_dir(group.partition);
-        tracing::info!(partition, replica = format!("{replica:#x}"), "deleting a removed replica");
+        tracing::info!(partition, replica = format!("{replica_id:#x}"), "deleting a removed replica");
         let running = group.running_replica().ok();
         group.set_replica_and_health(None, Health::NoReplica);
         let mut closed = None;
@@ -297,12 +297,12 @@ impl NodeInner {
         // The replica may have published its state until it stopped.
         group.set_replica_and_health(None, Health::NoReplica);
         group.applied_index.send_replace(0);
-        metrics::replica_deleted(partition);
-        crash::move_step("move-stopped").await;
+        metrics::reset_replica_gauges(partition);
+        crash::point_during_move("move-stopped").await;
         // Installing a snapshot may have changed the rows directory since `existing` was read.
         let existing = group_dir.read_current_file()?.unwrap_or(existing);
         group_dir.mark_deleted(&existing).map_err(|e| Error::io("write CURRENT", e))?;
-        crash::move_step("move-vacated").await;
+        crash::point_during_move("move-vacated").await;
         group.skipped_entries.load(&self.identity.state_dir(partition))?;
         self.delete_replica_log(log_group_id(partition, existing.incarnation)).await?;
         if let Some(closed) = closed {

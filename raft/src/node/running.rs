@@ -57,7 +57,7 @@ impl NodeInner {
                     .into();
             let storage_config = config.clone();
             let opening = tokio::task::spawn_blocking(move || open_storage(&storage_config));
-            let (identity, log, store_resources) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
+            let (data_directory, log, store_resources) = opening.await.map_err(|e| Error::Raft(e.to_string()))??;
 
             let stop = CancellationToken::new();
             let entry_bytes_max = config.log.entry_bytes_max().min(crate::net::MESSAGE_BYTES_MAX / 4);
@@ -75,7 +75,7 @@ impl NodeInner {
                 threads,
                 snapshot_bandwidth_limiter: BandwidthLimiter::new(config.snapshot_bytes_per_second),
                 config,
-                identity,
+                identity: data_directory,
                 cluster_id,
                 counters: dialer.counters.clone(),
                 store_resources,
@@ -225,9 +225,9 @@ impl NodeInner {
     pub(crate) fn drain(self: &Arc<Self>) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             self.set_draining(true);
-            let limit = Duration::from_secs(30);
-            tokio::time::timeout(limit, self.give_up_leadership()).await.map_err(|_| {
-                ChangeError::TimedOut(format!("this node still leads after {limit:?}: no other voter is ready"))
+            let timeout = Duration::from_secs(30);
+            tokio::time::timeout(timeout, self.give_up_leadership()).await.map_err(|_| {
+                ChangeError::TimedOut(format!("this node still leads after {timeout:?}: no other voter is ready"))
             })?
         }
         .boxed()
@@ -238,7 +238,7 @@ impl NodeInner {
         // An election may be finishing right now, so wait for two consecutive checks at which this node leads nothing.
         let mut led_nothing = false;
         loop {
-            let still_led = balance::transfer_all(self).await;
+            let still_led = balance::transfer_all_leaderships(self).await;
             if still_led.is_empty() && led_nothing {
                 return Ok(());
             }
@@ -300,7 +300,8 @@ impl NodeInner {
         let timing = &self.config.timing;
         let retry_period = timing.election_max * 4;
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
-        let limit = if matches!(action, Action::Describe(_)) { retry_period } else { Duration::from_secs(630) };
+        let request_timeout =
+            if matches!(action, Action::Describe(_)) { retry_period } else { Duration::from_secs(630) };
         // These requests are retried with the next leader if the current one fails.
         let retries_unavailable = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
         let mut failing_since: Option<Instant> = None;
@@ -309,7 +310,8 @@ impl NodeInner {
             let sent_at = Instant::now();
             let error = match suggested_leader.take().or_else(|| group.leader()) {
                 Some(leader) => {
-                    let reply = self.send_admin(&Member::from(leader), partition, action.clone(), limit).await;
+                    let reply =
+                        self.send_admin(&Member::from(leader), partition, action.clone(), request_timeout).await;
                     let reply_copy = reply.as_ref().ok().cloned().unwrap_or_default();
                     match admin::into_result(reply) {
                         Ok(()) => return Ok(reply_copy),
@@ -370,11 +372,11 @@ impl NodeInner {
 
 /// Locks and checks the data directory, recovers the log, and creates the resources of the stores. Blocks.
 fn open_storage(config: &Config) -> Result<(DataDirectory, Log, StoreResources), Error> {
-    let mut identity = DataDirectory::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
+    let mut data_directory = DataDirectory::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
     let io: Box<dyn LogIo> =
         if config.sync_delay.is_zero() { Box::new(FileIo) } else { Box::new(SlowSync(config.sync_delay)) };
-    let log = Log::open(identity.log_dir(), config.log.clone(), io)?;
-    identity.finish_opening(&log.group_ids())?;
+    let log = Log::open(data_directory.log_dir(), config.log.clone(), io)?;
+    data_directory.finish_opening(&log.group_ids())?;
     let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
-    Ok((identity, log, store_resources))
+    Ok((data_directory, log, store_resources))
 }

@@ -32,9 +32,9 @@ const RECEIVING_SNAPSHOT: &str = "a snapshot is being received";
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
-    pub rows_index: u64,
+    pub rows_scrubbed_index: u64,
     /// No file has data that an entry up to this index has removed. At most `rows_index`.
-    pub files_index: u64,
+    pub files_scrubbed_index: u64,
     /// Since when the partition has had abandoned files: the log of a deleted replica, or an unfinished snapshot
     /// transfer. No log entry updates them, so they may still have data that was erased elsewhere.
     pub abandoned_files_since: Option<SystemTime>,
@@ -83,10 +83,14 @@ fn scrub_progress(node: &NodeInner, partition: u32) -> Result<ScrubProgress, Str
         return Ok(ScrubProgress { abandoned_files_since: abandoned, ..ScrubProgress::default() });
     }
     let replica = node.group(partition)?.running_replica()?;
-    let rows = replica.rows.store().scrubbed_index().map_err(error_text)?;
+    let rows_index = replica.rows.store().scrubbed_index().map_err(error_text)?;
     let abandoned = modified(&group_dir.incoming_snapshot_dir())
         .filter(|_| !replica.rows.progress.is_receiving_snapshot.load(Ordering::Acquire));
-    Ok(ScrubProgress { rows_index: rows, files_index: rows.min(files.unwrap_or(0)), abandoned_files_since: abandoned })
+    Ok(ScrubProgress {
+        rows_scrubbed_index: rows_index,
+        files_scrubbed_index: rows_index.min(files.unwrap_or(0)),
+        abandoned_files_since: abandoned,
+    })
 }
 
 impl RowScrub {
@@ -195,11 +199,11 @@ impl FileScrub {
         }
         let mut log = node.log().map_err(error_text)?.group(log_group_id(partition, self.current_file.incarnation));
         let state = log.get_log_state().await.map_err(error_text)?;
-        let is_dropped = match self.current_file.replica_id {
+        let is_log_purged = match self.current_file.replica_id {
             0 => state.last_log_id.is_none(),
             _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.index,
         };
-        if is_dropped { Ok(()) } else { Err("its log is kept for a follower that is behind or down".into()) }
+        if is_log_purged { Ok(()) } else { Err("its log is kept for a follower that is behind or down".into()) }
     }
 }
 

@@ -39,10 +39,10 @@ impl ReplaceableFilter {
     /// Returns the filter to open a store with, or `None` if the state machine has none.
     pub(crate) fn get(&self) -> Option<CompactionFilter> {
         let has_filter = self.0.read().is_some();
-        let slot = self.0.clone();
+        let shared_filter = self.0.clone();
         has_filter.then(|| {
             Arc::new(move |key: &[u8], value: &[u8]| {
-                let filter = slot.read();
+                let filter = shared_filter.read();
                 filter.as_ref().is_some_and(|filter| filter(key, value))
             }) as CompactionFilter
         })
@@ -254,7 +254,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
         self.applier.publish_applied_index(meta.last_log_id.map_or(0, |id| id.index));
         let applied_state = AppliedState { last_applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.rows.progress.record_checkpoint(applied_state, self.rows.progress.applied_bytes());
-        metrics::snapshot_installed(self.rows.partition);
+        metrics::count_snapshot_installed(self.rows.partition);
         Ok(())
     }
 

@@ -165,7 +165,7 @@ impl ApplyWorker {
     fn load_store(&mut self, store: Store) -> Result<(), ReplicaFailure> {
         let applied_state = store.applied_state()?;
         let index = applied_state.applied_index();
-        self.skipped_entries.begin_applying(index);
+        self.skipped_entries.forbid_skips_up_to(index);
         let machine = &mut self.machine;
         halt_on_panic(index, index, || machine.on_store_opened(&store))?;
         self.store = store;
@@ -193,7 +193,7 @@ impl ApplyWorker {
 
     fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), ReplicaFailure> {
         let Some(last) = entries.last().map(|(entry, _)| entry.log_id) else { return Ok(()) };
-        self.skipped_entries.begin_applying(last.index);
+        self.skipped_entries.forbid_skips_up_to(last.index);
         self.skipped_entries.blank_skipped(entries.iter_mut().map(|(entry, _)| entry));
         let mut membership = None;
         let mut committed = Vec::with_capacity(entries.len());

@@ -125,10 +125,10 @@ impl RunningReplica {
             Error::from(failure)
         })?;
         applier.publish_applied_index(rows.store().applied_state()?.applied_index());
-        let current = rows.current_file.lock().clone();
+        let current_file = rows.current_file.lock().clone();
         let mut log = parameters
             .log
-            .group(log_group_id(parameters.partition, current.incarnation))
+            .group(log_group_id(parameters.partition, current_file.incarnation))
             .with_skipped_entries(parameters.skipped_entries);
         let has_voted = {
             let vote = log.get_log_reader().await.read_vote().await;
@@ -143,24 +143,24 @@ impl RunningReplica {
             return Err(Error::Halt(halt));
         }
         let adapter = StateMachineAdapter::new(rows.clone(), applier);
-        let raft = Raft::build(current.replica_id, parameters.raft_config, parameters.network, log, adapter)
+        let raft = Raft::build(current_file.replica_id, parameters.raft_config, parameters.network, log, adapter)
             .await
             .map_err(|fatal| match rows.progress.failure() {
                 Some(failure) => Error::from(failure.clone()),
                 None => Error::Raft(fatal.to_string()),
             })?;
-        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current.replica_id]);
+        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current_file.replica_id]);
         let contact = Arc::new(LeaderContact::new(parameters.timing, has_voted && !is_only_voter));
         // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
         // would be a vote for itself.
         raft.runtime_config().elect(contact.may_be_elected());
         // A replica that the cluster's bootstrap created is a full member from the start.
-        let is_filled = current.replica_id
-            == replica_id(node_of_replica(current.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
-            || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current.replica_id);
-        parameters.ticker.within(|| raft.run());
+        let is_filled = current_file.replica_id
+            == replica_id(node_of_replica(current_file.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
+            || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current_file.replica_id);
+        parameters.ticker.run_with_tick_schedule(|| raft.run());
         let replica = RunningReplica {
-            id: current.replica_id,
+            id: current_file.replica_id,
             raft,
             core_gate: parameters.core_gate,
             rows,
@@ -183,7 +183,7 @@ impl RunningReplica {
 
     /// Returns whether this replica is a full member of its group and has been filled with the group's data. `applied`
     /// is the last index that it has applied.
-    pub(crate) fn is_filled_member(&self, applied: u64) -> bool {
+    pub(crate) fn is_full_member_with_data(&self, applied: u64) -> bool {
         let raft_metrics = self.raft.server_metrics();
         let raft_metrics = raft_metrics.borrow_watched();
         let committed = &raft_metrics.committed_membership_config;
@@ -214,7 +214,7 @@ impl RunningReplica {
             );
         }
         // After a restart, the rows may be older than the entry that made it a member.
-        let is_member = self.is_filled_member(applied)
+        let is_member = self.is_full_member_with_data(applied)
             || (self.is_reopened && is_full_member(&raft_metrics.membership_config, self.rows.partition, self.id));
         if !is_member || self.is_removed.load(Ordering::Relaxed) {
             return None;

@@ -42,16 +42,16 @@ pub struct RestoreTarget {
 impl RestoreTarget {
     /// Fails with [`Error::UnusableDirectory`] unless the directory is absent, empty, or left by an unfinished restore.
     pub fn check_dir_is_usable(dir: &Path) -> Result<(), Error> {
-        let foreign = |reason: String| Err(Error::UnusableDirectory { dir: dir.to_owned(), reason });
+        let unusable = |reason: String| Err(Error::UnusableDirectory { dir: dir.to_owned(), reason });
         let entries = match fs::read_dir(dir) {
             Ok(entries) => entries,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-            Err(error) => return foreign(error.to_string()),
+            Err(error) => return unusable(error.to_string()),
         };
         match entries.flatten().any(|entry| entry.file_name() != "lost+found")
             && !dir.join(RESTORING_MARKER_FILE).exists()
         {
-            true => foreign("it is not empty: move it aside, or name another directory".into()),
+            true => unusable("it is not empty: move it aside, or name another directory".into()),
             false => Ok(()),
         }
     }
@@ -107,13 +107,13 @@ impl RestoreTarget {
     pub fn finish_with_layout(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
         let current = CurrentFile { replica_id: layout.replica_id_on(member.node), ..self.initial_current_file() };
-        let mut identity = DataDirectory::open_allowing_restore(dir, cluster, member.node, *partitions)?;
-        let log = Log::open(identity.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
+        let mut data_directory = DataDirectory::open_allowing_restore(dir, cluster, member.node, *partitions)?;
+        let log = Log::open(data_directory.log_dir(), self.config.log.clone(), Box::new(FileIo))?;
         let runtime = tokio::runtime::Builder::new_current_thread().build().map_err(write_error(dir))?;
         for (partition, (store, index)) in (0..).zip(stores) {
             if !layout.has_replica(partition, member.node) {
                 drop(store);
-                let copy = identity.state_dir(partition);
+                let copy = data_directory.state_dir(partition);
                 if copy.exists() {
                     fs::remove_dir_all(copy).map_err(write_error(dir))?;
                 }
@@ -128,15 +128,15 @@ impl RestoreTarget {
             self.group_dir(partition).write_current_file(&current).map_err(write_error(dir))?;
             let mut log = log.group(log_group_id(partition, current.incarnation));
             // The new log is empty: it starts after `last`, with a committed vote for the partition's first leader.
-            let begin = async {
+            let initialize_log = async {
                 log.purge(last).await?;
                 log.save_vote(&Vote::new_committed(term, layout.first_leader(partition))).await
             };
-            runtime.block_on(begin).map_err(write_error(dir))?;
+            runtime.block_on(initialize_log).map_err(write_error(dir))?;
         }
         drop(log);
         // This writes the `NODE` file. The directory is new, so there are no log groups to check.
-        identity.finish_opening(&[])?;
+        data_directory.finish_opening(&[])?;
         fs::remove_file(dir.join(RESTORING_MARKER_FILE)).and_then(|()| sync_dir(dir)).map_err(write_error(dir))?;
         self.is_finished = true;
         Ok(())

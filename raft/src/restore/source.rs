@@ -27,12 +27,12 @@ pub struct SurvivingDataDir {
 impl SurvivingDataDir {
     /// Locks the directory and reads its log.
     pub fn open(dir: &Path) -> Result<SurvivingDataDir, Error> {
-        let foreign = |reason: String| Error::UnusableDirectory { dir: dir.to_owned(), reason };
+        let unusable_error = |reason: String| Error::UnusableDirectory { dir: dir.to_owned(), reason };
         let lock =
             offline::try_lock_directory(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
-        let lock = lock.ok_or_else(|| foreign("it is in use: stop the node first".into()))?;
-        let owner = offline::read_owner(dir).map_err(foreign)?;
-        let (cluster_id, _) = crate::identity::cluster_id::read(dir).map_err(foreign)?;
+        let lock = lock.ok_or_else(|| unusable_error("it is in use: stop the node first".into()))?;
+        let owner = offline::read_owner(dir).map_err(unusable_error)?;
+        let (cluster_id, _) = crate::identity::cluster_id::read(dir).map_err(unusable_error)?;
         let log = Arc::new(OfflineLogReader::open(&dir.join("log"))?);
         Ok(SurvivingDataDir { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
     }
@@ -56,7 +56,7 @@ impl SurvivingDataDir {
             .read_current_file()?
             .filter(|current| current.replica_id != 0 && group_dir.rows_dir(current).exists());
         let Some(current) = current else { return Ok(None) };
-        let mut source = PartitionSource::of_backup(&group_dir.rows_dir(&current))?;
+        let mut source = PartitionSource::from_rows_dir(&group_dir.rows_dir(&current))?;
         // Each replica that this directory has held (each incarnation) has its own group id in the shared log.
         let group = log_group_id(partition, current.incarnation);
         let skipped = SkippedEntries::default();
@@ -79,7 +79,7 @@ pub struct PartitionSource {
 
 impl PartitionSource {
     /// Opens the RocksDB directory `rows`, such as a partition of a backup, as a source without a log.
-    pub fn of_backup(rows: &Path) -> Result<PartitionSource, Error> {
+    pub fn from_rows_dir(rows: &Path) -> Result<PartitionSource, Error> {
         let last = Store::open_for_reading(rows)?.applied_state()?.last_applied.unwrap_or(log_id(0, 0));
         Ok(PartitionSource { rows_dir: rows.to_owned(), applied_index: last.index, last_log_id: last, log: None })
     }

@@ -17,17 +17,17 @@ impl RestoreTarget {
     /// Closes and deletes the copy of an old partition.
     pub fn discard_old_partition(&self, old_partition: u32, store: Store) -> Result<(), Error> {
         drop(store);
-        let state = self.config.dir.join("state");
-        let removed = fs::remove_dir_all(state.join(self.temporary_partition_number(old_partition).to_string()));
-        removed.and_then(|()| sync_dir(&state)).map_err(write_error(&state))
+        let state_dir = self.config.dir.join("state");
+        let removed = fs::remove_dir_all(state_dir.join(self.temporary_partition_number(old_partition).to_string()));
+        removed.and_then(|()| sync_dir(&state_dir)).map_err(write_error(&state_dir))
     }
 
     /// Creates a partition without rows, and opens it for writing.
     pub fn create_empty_partition(&self, partition: u32) -> Result<Store, Error> {
         // The group's file `CURRENT` selects the directory of its rows.
-        let rows = self.group_dir(partition).rows_dir(&self.initial_current_file());
-        create_dir_durably(&rows).map_err(write_error(&rows))?;
-        Ok(Store::open(&rows, &self.store_resources, None)?)
+        let rows_dir = self.group_dir(partition).rows_dir(&self.initial_current_file());
+        create_dir_durably(&rows_dir).map_err(write_error(&rows_dir))?;
+        Ok(Store::open(&rows_dir, &self.store_resources, None)?)
     }
 
     /// Numbers the copies of old partitions after the new partitions.

@@ -129,8 +129,8 @@ impl GroupDir {
     /// counts as none, which only repeats a scrub.
     pub(crate) fn scrubbed_index(&self, current: &CurrentFile) -> Option<u64> {
         let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
-        let (epoch, index) = checksummed::verify_line(text.trim_end()).ok()?.split_once(' ')?;
-        index.parse().ok().filter(|_| epoch.parse() == Ok(current.rows_dir_number))
+        let (rows_dir_number, index) = checksummed::verify_line(text.trim_end()).ok()?.split_once(' ')?;
+        index.parse().ok().filter(|_| rows_dir_number.parse() == Ok(current.rows_dir_number))
     }
 
     /// Records that the log and the [other directories](Self::other_data_dirs) are scrubbed up to `index`. That holds
@@ -161,12 +161,12 @@ fn parse(text: &str) -> Result<CurrentFile, String> {
     let mut number = || words.next().flatten().ok_or_else(malformed);
     let replica = number()?;
     let incarnation = number()?;
-    let epoch = number()?;
+    let rows_dir_number = number()?;
     let incarnation = u32::try_from(incarnation).map_err(|_| malformed())?;
     if words.next().is_some() {
         Err(malformed())
     } else {
-        Ok(CurrentFile { replica_id: replica, incarnation, rows_dir_number: epoch })
+        Ok(CurrentFile { replica_id: replica, incarnation, rows_dir_number })
     }
 }
 

@@ -10,14 +10,14 @@ use crate::error::StoreError;
 
 /// The rows of a snapshot that are in memtables or in the block cache. A read that needs the disk fails at once and
 /// sets [`needed_disk`](Self::needed_disk).
-pub struct InMemory<'a> {
+pub struct InMemoryRows<'a> {
     snapshot: &'a Snapshot,
     needed_disk: Cell<bool>,
 }
 
-impl<'a> InMemory<'a> {
+impl<'a> InMemoryRows<'a> {
     pub(super) fn new(snapshot: &'a Snapshot) -> Self {
-        InMemory { snapshot, needed_disk: Cell::new(false) }
+        InMemoryRows { snapshot, needed_disk: Cell::new(false) }
     }
 
     /// Returns whether a read failed because it needed the disk. If so, discard any result computed from this view.
@@ -41,7 +41,7 @@ impl<'a> InMemory<'a> {
     }
 }
 
-impl ReadRows for InMemory<'_> {
+impl ReadRows for InMemoryRows<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.record_miss(get(self.snapshot.db(), &self.options(), key))
     }

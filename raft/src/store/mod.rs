@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use crate::error::StoreError;
 
 pub use batch::Batch;
-pub use in_memory::InMemory;
+pub use in_memory::InMemoryRows;
 pub use options::StoreConfig;
 
 pub(crate) use applied_state::AppliedState;
@@ -68,7 +68,7 @@ impl CompactionBacklog {
 /// A callback that gets each key and value until it returns `Break`.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>;
 
-/// Read access to a [`Store`], a [`Snapshot`], or its [`InMemory`] part.
+/// Read access to a [`Store`], a [`Snapshot`], or its [`InMemoryRows`] part.
 pub trait ReadRows {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
@@ -99,7 +99,7 @@ struct Database {
     budget: Mutex<Option<StoreBudget>>,
     delete_on_close: AtomicBool,
     // Dropped last, to signal that no file in the directory is open any more.
-    open: watch::Sender<()>,
+    close_signal: watch::Sender<()>,
 }
 
 impl Database {
@@ -107,7 +107,13 @@ impl Database {
         let db = Some(db);
         let dir = dir.to_owned();
         let budget = Mutex::new(budget);
-        Arc::new(Database { db, dir, budget, delete_on_close: AtomicBool::new(false), open: watch::Sender::default() })
+        Arc::new(Database {
+            db,
+            dir,
+            budget,
+            delete_on_close: AtomicBool::new(false),
+            close_signal: watch::Sender::default(),
+        })
     }
 
     fn db(&self) -> &DB {
@@ -283,7 +289,7 @@ impl Store {
 
     /// Returns a future that completes when the last reader is gone and the files are closed.
     pub(crate) fn wait_until_closed(&self) -> impl Future<Output = ()> + Send + use<> {
-        let mut open = self.database.open.subscribe();
+        let mut open = self.database.close_signal.subscribe();
         // Nothing is ever sent. The loop ends when the sender is dropped.
         async move { while open.changed().await.is_ok() {} }
     }
@@ -306,8 +312,8 @@ impl Snapshot {
     }
 
     /// Returns a view that reads only rows that are in memory.
-    pub fn in_memory(&self) -> InMemory<'_> {
-        InMemory::new(self)
+    pub fn in_memory(&self) -> InMemoryRows<'_> {
+        InMemoryRows::new(self)
     }
 }
 

@@ -166,9 +166,9 @@ impl StoreResources {
         options.set_level_compaction_dynamic_level_bytes(true);
         options.set_target_file_size_base(32 << 20);
         // Each compaction of level 0 rewrites the whole next level, so wait for many files if they can all be open.
-        let has_few_files =
+        let has_low_file_limit =
             self.process_file_limit < 2 * file_limits::required_limit(self.store_count.load(Ordering::Relaxed));
-        options.set_level_zero_file_num_compaction_trigger(if has_few_files { 4 } else { 12 });
+        options.set_level_zero_file_num_compaction_trigger(if has_low_file_limit { 4 } else { 12 });
         options.set_level_zero_slowdown_writes_trigger(40);
         options.set_level_zero_stop_writes_trigger(60);
         options.set_max_bytes_for_level_base(256 << 20);

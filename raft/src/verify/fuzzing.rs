@@ -6,7 +6,7 @@ use super::manifest;
 use crate::files::scratch::ScratchDir;
 
 /// The fuzz target whose input is the content of a MANIFEST.
-pub const MANIFEST: Target = Target::new("raft-manifest", check).rounds(4_000);
+pub const MANIFEST: Target = Target::new("raft-manifest", check).input_count(4_000);
 
 /// Returns whether the input is a valid MANIFEST, apart from a torn tail: an incomplete last write.
 fn check(input: &[u8]) -> bool {

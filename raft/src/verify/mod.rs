@@ -133,11 +133,11 @@ pub fn check_directory(
     if let Some(reason) = crate::identity::reason_not_to_start(dir) {
         return Err(unreadable(io::Error::other(reason)));
     }
-    let known = ["NODE", "HEARD", "LOCK", "log", "state"];
-    if !known.iter().any(|name| dir.join(name).exists()) {
+    let node_file_names = ["NODE", "HEARD", "LOCK", "log", "state"];
+    if !node_file_names.iter().any(|name| dir.join(name).exists()) {
         return Err(Error::NotADataDirectory(dir.to_owned()));
     }
-    let Some(_held) = offline::try_lock_directory(dir).map_err(unreadable)? else {
+    let Some(_directory_lock) = offline::try_lock_directory(dir).map_err(unreadable)? else {
         return Err(Error::InUse(dir.to_owned()));
     };
     let mut checker = Checker { dir, on_finding, summary: Summary::default() };
@@ -286,7 +286,7 @@ impl Checker<'_> {
                 return false;
             }
         }
-        match tables::check(dir) {
+        match tables::verify_checksums(dir) {
             Ok(()) => {}
             Err(error) => {
                 let (path, offset) = tables::location_in_error(&error).unwrap_or((dir.to_owned(), None));

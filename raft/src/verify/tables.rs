@@ -38,7 +38,7 @@ impl Drop for Handles {
 }
 
 /// Verifies the checksums of all tables in the MANIFEST in `dir`. Stops at the first mismatch.
-pub(crate) fn check(dir: &Path) -> Result<(), String> {
+pub(crate) fn verify_checksums(dir: &Path) -> Result<(), String> {
     let path = CString::new(dir.as_os_str().as_bytes()).map_err(|_| "a zero byte in the path".to_owned())?;
     let mut error: *mut c_char = null_mut();
     // SAFETY: every pointer is one of these: a handle that RocksDB created; the path, which is zero-terminated and

@@ -42,8 +42,8 @@ pub fn entry(term: u64, index: u64, payload: impl Into<Bytes>) -> Entry {
 }
 
 /// Returns a payload that encodes its position, so that a misplaced record is detected.
-pub fn payload(gid: u32, term: u64, index: u64, bytes: usize) -> Vec<u8> {
-    let tag = format!("{gid}/{term}/{index};");
+pub fn payload(group_id: u32, term: u64, index: u64, bytes: usize) -> Vec<u8> {
+    let tag = format!("{group_id}/{term}/{index};");
     tag.bytes().cycle().take(bytes).collect()
 }
 
@@ -65,8 +65,8 @@ pub fn flushed() -> (IOFlushed<TypeConfig>, BoxFuture<'static, io::Result<()>>) 
 
 /// Appends `range` with payloads of `bytes`.
 pub async fn fill(log: &mut GroupLog, term: u64, range: std::ops::Range<u64>, bytes: usize) {
-    let gid = log.gid();
-    let entries = range.map(|i| entry(term, i, payload(gid, term, i, bytes))).collect();
+    let group_id = log.group_id();
+    let entries = range.map(|i| entry(term, i, payload(group_id, term, i, bytes))).collect();
     append(log, entries).await.expect("appends");
 }
 

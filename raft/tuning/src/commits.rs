@@ -62,8 +62,8 @@ impl<C: RaftTypeConfig> CommitBeat<C> {
             Some((past, _)) => now.max(past.at + COMMIT_INTERVAL),
             None => now,
         };
-        let (hurry, hurried) = oneshot::channel();
-        latest.insert((PlannedBeat { at, send_now_signal: hurried.shared() }, hurry)).0.clone()
+        let (send_now_sender, send_now_signal) = oneshot::channel();
+        latest.insert((PlannedBeat { at, send_now_signal: send_now_signal.shared() }, send_now_sender)).0.clone()
     }
 }
 

@@ -145,7 +145,7 @@ impl Driver {
         executor: Arc<str>,
         namespace: Arc<str>,
         leases: Vec<HeldLease>,
-        not_started: bool,
+        adopt_as_offers: bool,
         rows: &dyn Read,
     ) -> Result<ExtendResult, StoreError> {
         let mut result = self.dispatcher.extend_leases(now, leases);
@@ -158,7 +158,7 @@ impl Driver {
                 in_flight_max: 1,
                 held_leases: result.lost.clone(),
                 is_poll: true,
-                accepts_offers: not_started,
+                accepts_offers: adopt_as_offers,
                 ..Hello::default()
             };
             let welcome = self.dispatcher.open_session(now, hello, &StoreRows(rows))?;

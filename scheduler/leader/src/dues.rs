@@ -58,7 +58,7 @@ pub type DueCounts = Vec<(LaneId, Timestamp, i64)>;
 /// A coarse slot of the wheel whose rows must be counted.
 #[derive(Clone, Copy, Debug)]
 pub struct SplitTask {
-    pub split: SlotRange,
+    pub slot: SlotRange,
     /// The value of `DueTracker::rebuild_count` when the split began.
     rebuild_count: u64,
 }
@@ -150,7 +150,7 @@ impl DueTracker {
     pub fn begin_splits(&mut self) -> Vec<SplitTask> {
         let splits: Vec<SlotRange> = self.wheel.slots_to_split().collect();
         let begun = splits.into_iter().filter(|split| self.wheel.begin_split(*split));
-        begun.map(|split| SplitTask { split, rebuild_count: self.rebuild_count }).collect()
+        begun.map(|split| SplitTask { slot: split, rebuild_count: self.rebuild_count }).collect()
     }
 
     /// Finishes a split, and returns the differences between the wheel and the rows.
@@ -159,7 +159,7 @@ impl DueTracker {
     /// slot, but from different rows.
     pub fn finish_split(&mut self, task: SplitTask, counts: DueCounts) -> Option<CountDrift> {
         let is_current = task.rebuild_count == self.rebuild_count || injected_bugs::is_enabled(Bug::CountsForNextWheel);
-        is_current.then(|| self.wheel.finish_split(task.split, counts))
+        is_current.then(|| self.wheel.finish_split(task.slot, counts))
     }
 
     /// Advances the wheel, and returns the lanes in which triggers became due.
@@ -185,7 +185,7 @@ impl DueTracker {
 impl SplitTask {
     /// Counts the slot. `rows` must be the snapshot that was taken when the split began.
     pub fn count_due_triggers(&self, rows: &dyn Read) -> Result<DueCounts, StoreError> {
-        let SlotRange { level, from, to, .. } = self.split;
+        let SlotRange { level, from, to, .. } = self.slot;
         Ok(if level == Level::Hour {
             // Apply maintains a counter per minute, so no scan of triggers is needed.
             let minutes = read::minute_counts_between(rows, from, to)?.into_iter();
@@ -251,7 +251,7 @@ mod tests {
             dues.rebuild_from_rows(&rows).expect("readable");
             dues.begin_splits()[0]
         });
-        assert_eq!(before.split, now.split);
+        assert_eq!(before.slot, now.slot);
 
         assert!(dues.finish_split(before, Vec::new()).is_none());
         assert!(dues.begin_splits().is_empty(), "the count is still under way");

@@ -40,7 +40,7 @@ impl RowSource for StoreRows<'_> {
                 position: row.position,
                 shard: shard(row),
                 attempt: row.failed_attempts + 1,
-                ended_token: row.trigger.progress.as_ref().and_then(|progress| progress.token),
+                last_ended_lease_token: row.trigger.progress.as_ref().and_then(|progress| progress.token),
                 fired: row.fired,
             });
         })?;

@@ -115,7 +115,7 @@ impl TimeRules {
         }
     }
 
-    pub fn set_voters(&mut self, voters: usize) {
+    pub fn set_voter_count(&mut self, voters: usize) {
         self.voters = voters;
     }
 

@@ -40,15 +40,15 @@ impl Dispatcher {
     pub(super) fn was_never_delivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
         let is_restored = self.term.epoch > Meta::initial().epoch;
-        let since = if is_restored { row.position.generation.log_index() } else { row.fired.index };
-        since >= self.term.first_index
+        let deliverable_since_index = if is_restored { row.position.generation.log_index() } else { row.fired.index };
+        deliverable_since_index >= self.term.first_index
             && self.leases.get(row.position.generation).is_none()
             && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
     }
 
     /// Keeps a row from being dispatched, with a lease whose executor name is empty.
     pub(super) fn withhold_from_delivery(&mut self, id: &str, row: RowLocation) {
-        self.hold_row(row.lane, row.position);
+        self.exclude_row_from_dispatch(row.lane, row.position);
         self.leases.insert(Lease::new(row, id.into(), "".into()));
     }
 

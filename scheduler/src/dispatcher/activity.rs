@@ -32,7 +32,7 @@ pub struct MinuteActivity {
     pub errors: Vec<ErrorCount>,
     /// Samples of the triggers that were due and not dispatched, evenly spaced. The dispatcher leaves it empty.
     #[prost(uint64, repeated, tag = "5")]
-    pub waiting: Vec<u64>,
+    pub backlog_samples: Vec<u64>,
     /// Attempts that ended and whose run time is known. The remaining fields describe these.
     #[prost(uint64, tag = "6")]
     pub timed_attempts: u64,
@@ -44,13 +44,13 @@ pub struct MinuteActivity {
     pub run_ms: u64,
     /// The earliest dispatch, which may be before the minute.
     #[prost(uint64, tag = "9")]
-    pub first_ms: u64,
+    pub first_dispatch_ms: u64,
     /// The latest outcome.
     #[prost(uint64, tag = "10")]
-    pub last_ms: u64,
+    pub last_outcome_ms: u64,
     /// One bit for each second of the minute in which an attempt was in flight.
     #[prost(fixed64, tag = "11")]
-    pub busy_seconds: u64,
+    pub busy_second_bits: u64,
     /// The most handlers that the topic's executors had together, or 0 if that is unknown. Field 12 is retired.
     #[prost(uint32, tag = "13")]
     pub handlers: u32,
@@ -73,12 +73,12 @@ pub struct ErrorCount {
 }
 
 impl MinuteActivity {
-    pub const MS: u64 = 60_000;
+    pub const MINUTE_MS: u64 = 60_000;
 
     /// Returns the empty minute that contains `time`.
     pub fn at(time: Timestamp) -> MinuteActivity {
         MinuteActivity {
-            start_ms: time.as_millis() - time.as_millis() % MinuteActivity::MS,
+            start_ms: time.as_millis() - time.as_millis() % MinuteActivity::MINUTE_MS,
             ..MinuteActivity::default()
         }
     }
@@ -88,26 +88,31 @@ impl MinuteActivity {
         self.completed += other.completed;
         self.failed += other.failed;
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, ERRORS_MAX));
-        self.waiting.resize(self.waiting.len().max(other.waiting.len()), 0);
-        self.waiting.iter_mut().zip(other.waiting).for_each(|(sum, count)| *sum += count);
+        self.backlog_samples.resize(self.backlog_samples.len().max(other.backlog_samples.len()), 0);
+        self.backlog_samples.iter_mut().zip(other.backlog_samples).for_each(|(sum, count)| *sum += count);
         if other.timed_attempts > 0 {
-            self.first_ms = if self.timed_attempts == 0 { other.first_ms } else { self.first_ms.min(other.first_ms) };
+            self.first_dispatch_ms = if self.timed_attempts == 0 {
+                other.first_dispatch_ms
+            } else {
+                self.first_dispatch_ms.min(other.first_dispatch_ms)
+            };
         }
         self.timed_attempts += other.timed_attempts;
         self.saturated_attempts += other.saturated_attempts;
         self.run_ms += other.run_ms;
-        self.last_ms = self.last_ms.max(other.last_ms);
-        self.busy_seconds |= other.busy_seconds;
+        self.last_outcome_ms = self.last_outcome_ms.max(other.last_outcome_ms);
+        self.busy_second_bits |= other.busy_second_bits;
         self.handlers = self.handlers.max(other.handlers);
     }
 
     /// Counts an attempt that ran from `dispatch_ms` to `outcome_ms`, which is in this minute.
-    pub fn count_attempt(&mut self, first_ms: u64, last_ms: u64, is_saturated: bool) {
+    pub fn count_attempt(&mut self, dispatch_ms: u64, outcome_ms: u64, is_saturated: bool) {
         let second = |ms: u64| ms.saturating_sub(self.start_ms) / 1_000;
-        self.busy_seconds |= (2 << second(last_ms)) - (1 << second(first_ms));
-        self.first_ms = if self.timed_attempts == 0 { first_ms } else { self.first_ms.min(first_ms) };
-        self.last_ms = self.last_ms.max(last_ms);
-        self.run_ms += last_ms - first_ms;
+        self.busy_second_bits |= (2 << second(outcome_ms)) - (1 << second(dispatch_ms));
+        self.first_dispatch_ms =
+            if self.timed_attempts == 0 { dispatch_ms } else { self.first_dispatch_ms.min(dispatch_ms) };
+        self.last_outcome_ms = self.last_outcome_ms.max(outcome_ms);
+        self.run_ms += outcome_ms - dispatch_ms;
         self.timed_attempts += 1;
         self.saturated_attempts += u64::from(is_saturated);
     }
@@ -137,7 +142,8 @@ impl ErrorCount {
 
 impl TopicState {
     pub(super) fn activity_minute_mut(&mut self, now: Timestamp) -> &mut MinuteActivity {
-        if self.activity_minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + MinuteActivity::MS) {
+        if self.activity_minutes.last().is_none_or(|last| now.as_millis() >= last.start_ms + MinuteActivity::MINUTE_MS)
+        {
             if self.activity_minutes.len() == MINUTES_MAX {
                 self.activity_minutes.remove(0);
             }
@@ -161,8 +167,8 @@ impl Dispatcher {
     /// of leased rows. The first call returns all topics.
     pub fn take_due_topics(&mut self) -> BTreeMap<TopicId, u64> {
         let take_if_due = |topic: &mut TopicState| {
-            let held = topic.lanes.iter().map(|lane| lane.leased_positions.len() as u64).sum();
-            (std::mem::take(&mut topic.became_due) || held > 0).then_some((topic.info.id, held))
+            let leased_count = topic.lanes.iter().map(|lane| lane.leased_positions.len() as u64).sum();
+            (std::mem::take(&mut topic.became_due) || leased_count > 0).then_some((topic.info.id, leased_count))
         };
         self.topics.values_mut().filter_map(take_if_due).collect()
     }
@@ -170,7 +176,7 @@ impl Dispatcher {
     /// Returns how many of a topic's triggers each executor works on. It costs one pass over all leases.
     pub fn in_flight_by_executor(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
         let mut holders = BTreeMap::new();
-        let Some(topic) = self.topics.named(&namespace.into(), &topic.into()) else { return holders };
+        let Some(topic) = self.topics.find_by_name(&namespace.into(), &topic.into()) else { return holders };
         let working = self.leases.generations_where(|held| held.is_working() && held.lane.topic() == topic.info.id);
         for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
             *holders.entry(held.executor.clone()).or_default() += 1;
@@ -184,16 +190,20 @@ impl Dispatcher {
         let is_saturated = topic.lanes.iter().any(|lane| lane.is_saturated && lane.has_backlog());
         let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(member.session));
         let handlers = sessions.filter(|session| !session.is_poll).map(|session| session.handlers).sum();
-        let last_ms = now.time.as_millis();
+        let outcome_ms = now.time.as_millis();
         let minute = topic.activity_minute_mut(now.time);
-        minute.count_attempt(last_ms.saturating_sub(now.uptime.since(started).as_millis()), last_ms, is_saturated);
+        minute.count_attempt(
+            outcome_ms.saturating_sub(now.uptime.since(started).as_millis()),
+            outcome_ms,
+            is_saturated,
+        );
         minute.handlers = minute.handlers.max(handlers);
     }
 
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
     pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &Kind, reply: &Reply) {
-        let Some(report) = delivery_ref_of(command) else { return };
-        let topic = topic.or_else(|| self.proposals.take_unleased_topic(Generation::from_number(report.generation)));
+        let Some(delivery) = delivery_ref_of(command) else { return };
+        let topic = topic.or_else(|| self.proposals.take_unleased_topic(Generation::from_number(delivery.generation)));
         let (Some(topic), Reply::Decided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply) else {
             return;
         };
@@ -209,7 +219,7 @@ impl Dispatcher {
         let ms = now.time.as_millis();
         minute.failed += 1;
         let error = error_group(error);
-        let example_id = report.id.clone();
+        let example_id = delivery.id.clone();
         ErrorCount { error, count: 1, first_ms: ms, last_ms: ms, example_id }.add_to(&mut minute.errors, ERRORS_MAX);
     }
 }

@@ -36,12 +36,12 @@ pub(super) struct Member {
     announced_count: Option<u32>,
     /// Since when fired triggers have been waiting for it while it has no credit.
     pub overloaded_since: Option<Uptime>,
-    seed: u64,
+    name_hash: u64,
 }
 
 impl Member {
     fn weight(&self, shard: u16) -> u64 {
-        mix(self.seed ^ mix(u64::from(shard) + 1))
+        mix(self.name_hash ^ mix(u64::from(shard) + 1))
     }
 }
 
@@ -77,7 +77,12 @@ impl ShardAssignment {
         for member in &mut self.members {
             let Member { session, shard_count: owned, .. } = *member;
             if member.announced_count.replace(owned) != Some(owned) {
-                actions.push(Action::Assigned { session, topic: topic.clone(), owned, version: self.version });
+                actions.push(Action::Assigned {
+                    session,
+                    topic: topic.clone(),
+                    owned_shards: owned,
+                    version: self.version,
+                });
             }
         }
     }
@@ -102,8 +107,8 @@ impl ShardAssignment {
             let previous = previous.iter().find(|member| member.session == session);
             let (announced_count, overloaded_since) =
                 previous.map_or((None, None), |member| (member.announced_count, member.overloaded_since));
-            let seed = fnv(name.as_bytes());
-            self.members.push(Member { session, shard_count: 0, announced_count, overloaded_since, seed });
+            let name_hash = fnv(name.as_bytes());
+            self.members.push(Member { session, shard_count: 0, announced_count, overloaded_since, name_hash });
         }
         match &mut self.members[..] {
             [] => return,

@@ -79,7 +79,7 @@ impl LaneState {
     fn next_removal(
         &mut self,
         watermark: Timestamp,
-        may_clear: bool,
+        supports_clear_completed: bool,
         rows_max: usize,
         source: &dyn RowSource,
     ) -> Result<Option<Removal>, StoreError> {
@@ -89,7 +89,7 @@ impl LaneState {
             let (to, _, has_more) = count_first_rows(source, self.id, floor, ended, rows_max)?;
             return Ok(Some(Removal { from: None, to, has_more }));
         }
-        if !may_clear || !self.id.class().is_first_attempt() {
+        if !supports_clear_completed || !self.id.class().is_first_attempt() {
             return Ok(None);
         }
         let from = self.cleared_to.max(floor);
@@ -143,24 +143,24 @@ impl Dispatcher {
 #[derive(Debug, Default)]
 pub(super) struct FloorRaiser {
     /// Lanes in which rows have ended.
-    ended_lanes: BTreeSet<LaneId>,
+    lanes_with_ended_rows: BTreeSet<LaneId>,
     /// Whether the next poll tries every lane, however few of its rows have ended.
     raise_all: bool,
 }
 
 impl FloorRaiser {
     pub fn record_ended_rows(&mut self, lane: LaneId) {
-        self.ended_lanes.insert(lane);
+        self.lanes_with_ended_rows.insert(lane);
     }
 
     pub fn forget_topic(&mut self, id: TopicId) {
-        self.ended_lanes.retain(|lane| lane.topic() != id);
+        self.lanes_with_ended_rows.retain(|lane| lane.topic() != id);
     }
 
     pub fn propose_removals(
         &mut self,
         watermark: Timestamp,
-        level: u32,
+        feature_level: u32,
         floor_rows: u64,
         topics: &mut Topics,
         proposals: &mut Proposals,
@@ -170,9 +170,9 @@ impl FloorRaiser {
         let lanes: Vec<LaneId> = if raise_all {
             topics.values().flat_map(|topic| topic.lanes.iter().map(|lane| lane.id)).collect()
         } else {
-            self.ended_lanes.iter().copied().collect()
+            self.lanes_with_ended_rows.iter().copied().collect()
         };
-        let may_clear = level >= LEVEL_0_2;
+        let supports_clear_completed = feature_level >= LEVEL_0_2;
         for id in lanes {
             let Some(lane) = topics.lane_mut(id) else {
                 continue;
@@ -184,11 +184,15 @@ impl FloorRaiser {
             {
                 continue;
             }
-            let removal =
-                lane.next_removal(watermark, may_clear, floor_rows.max(1).try_into().unwrap_or(usize::MAX), source)?;
+            let removal = lane.next_removal(
+                watermark,
+                supports_clear_completed,
+                floor_rows.max(1).try_into().unwrap_or(usize::MAX),
+                source,
+            )?;
             lane.ended_since_floor_check = 0;
             lane.is_removing = removal.is_some();
-            self.ended_lanes.remove(&id);
+            self.lanes_with_ended_rows.remove(&id);
             if let Some(removal) = removal {
                 proposals.propose(removal.command(id), Proposal::Removal { lane: id, removal });
             }
@@ -198,13 +202,13 @@ impl FloorRaiser {
 
     pub fn finish_removal(
         &mut self,
-        id: LaneId,
+        lane_id: LaneId,
         removal: Removal,
         reply: &Reply,
         floor_rows: u64,
         topics: &mut Topics,
     ) {
-        let Some(lane) = topics.lane_mut(id) else {
+        let Some(lane) = topics.lane_mut(lane_id) else {
             return;
         };
         lane.is_removing = false;
@@ -218,7 +222,7 @@ impl FloorRaiser {
         if removal.has_more {
             // Continue at the next poll.
             lane.ended_since_floor_check = lane.ended_since_floor_check.max(floor_rows.saturating_mul(POSTPONE_FACTOR));
-            self.ended_lanes.insert(id);
+            self.lanes_with_ended_rows.insert(lane_id);
         }
     }
 }

@@ -96,7 +96,8 @@ impl Dispatcher {
 
     /// Returns whether rows of the topic may wait although an executor has credit.
     fn may_hold_back(&self, now: Uptime, topic: &TopicState) -> bool {
-        let is_limited = topic.partition_rate_milli().is_some() || topic.slots_usable(&self.sessions) == Some(0);
+        let is_limited =
+            topic.partition_rate_milli().is_some() || topic.usable_concurrency_slots(&self.sessions) == Some(0);
         let is_log_slow = self.proposals.undecided_outcomes() >= self.config.undecided_max;
         let polls_again = self.delivery.next_wake(self.grace_end).is_some_and(|at| at <= now);
         // Shards that moved during this poll are served by the next one.
@@ -113,7 +114,7 @@ impl Dispatcher {
     fn check_no_executor_starves(&self, topic: &TopicState) {
         for (index, member) in topic.shards.members().iter().enumerate() {
             for lane in &topic.lanes {
-                let has_work = lane.head(index).is_some() || (lane.may_have_unread && lane.ready_count == 0);
+                let has_work = lane.first_ready_row(index).is_some() || (lane.may_have_unread && lane.ready_count == 0);
                 assert!(
                     !has_work || self.sessions.free_credit(member.session) == 0,
                     "{member:?} starves in {:?}",

@@ -16,7 +16,7 @@ use crate::reply::{self, Receipt};
 use crate::time::{Delay, Now, Timestamp};
 
 /// Maximum number of late triggers kept until the caller takes them. Older ones are only counted.
-const RECENT_MAX: usize = 1_000;
+const RECENT_LATE_TRIGGERS_MAX: usize = 1_000;
 /// Maximum number of slowly committed entries that are remembered.
 const SLOW_COMMITS_MAX: usize = 256;
 /// Maximum number of triggers with a failed attempt that are remembered.
@@ -70,7 +70,7 @@ pub struct LateTrigger {
     pub id: Arc<str>,
     pub due: Timestamp,
     /// When it was dispatched, or dead-lettered for lateness. If it was dispatched on time, when it was completed.
-    pub until: Timestamp,
+    pub late_until: Timestamp,
     pub cause: LateCause,
     /// One or two words that refine the cause.
     pub detail: &'static str,
@@ -98,14 +98,21 @@ pub struct FirstDelivery {
     /// The period without a leader: from the last entry of earlier terms to the start of this term.
     pub leaderless_period: (Timestamp, Timestamp),
     /// The latest reason why firing in its lane had to wait.
-    pub firing_wait: Option<WaitCause>,
+    pub firing_wait_cause: Option<WaitCause>,
     /// The latest reason why delivery in its lane had to wait.
-    pub delivery_wait: Option<WaitCause>,
+    pub delivery_wait_cause: Option<WaitCause>,
 }
 
 /// Returns the main cause of the delay from due time to delivery, and a detail.
 pub fn cause_of_late_delivery(timeline: &FirstDelivery) -> (LateCause, &'static str) {
-    let FirstDelivery { due, fired, delivered, leaderless_period, firing_wait, delivery_wait: waited } = *timeline;
+    let FirstDelivery {
+        due,
+        fired,
+        delivered,
+        leaderless_period,
+        firing_wait_cause: firing_wait,
+        delivery_wait_cause: waited,
+    } = *timeline;
     let fired = fired.clamp(due, delivered.max(due));
     // Time without a leader does not count during a pause, because the trigger would not have fired anyway.
     let leaderless_period = if firing_wait == Some(WaitCause::Paused) {
@@ -227,7 +234,7 @@ impl LatenessRecorder {
         row: &Row,
         delivered: Timestamp,
         firing_wait: Option<WaitCause>,
-        waited: Option<WaitCause>,
+        delivery_wait: Option<WaitCause>,
     ) -> LateCause {
         let search = self.slow_commits.binary_search_by_key(&row.fired.index, |&(index, _)| index);
         let fired = match search {
@@ -240,11 +247,18 @@ impl LatenessRecorder {
             fired,
             delivered,
             leaderless_period: self.leaderless_period,
-            firing_wait,
-            delivery_wait: waited,
+            firing_wait_cause: firing_wait,
+            delivery_wait_cause: delivery_wait,
         };
         let (cause, detail) = cause_of_late_delivery(&timeline);
-        self.record(LateTrigger { topic: topic.clone(), id: row.id.clone(), due, until: delivered, cause, detail });
+        self.record(LateTrigger {
+            topic: topic.clone(),
+            id: row.id.clone(),
+            due,
+            late_until: delivered,
+            cause,
+            detail,
+        });
         cause
     }
 
@@ -258,7 +272,7 @@ impl LatenessRecorder {
         detail: &'static str,
     ) {
         let (cause, detail) = cause_of_late_completion(due, until, self.leaderless_period, detail);
-        self.record(LateTrigger { topic: topic.clone(), id, due, until, cause, detail });
+        self.record(LateTrigger { topic: topic.clone(), id, due, late_until: until, cause, detail });
     }
 
     /// Updates the lateness records from the outcome of an attempt.
@@ -302,10 +316,10 @@ impl LatenessRecorder {
     }
 
     /// Records a failed attempt that will be retried.
-    fn record_failed_attempt(&mut self, generation: Generation, first_was_late: Option<bool>, expired: bool) {
+    fn record_failed_attempt(&mut self, generation: Generation, first_was_late: Option<bool>, lease_expired: bool) {
         let failures = self.failures.entry(generation).or_default();
         failures.is_counted |= first_was_late.unwrap_or(false);
-        failures.has_expired_lease |= expired;
+        failures.has_expired_lease |= lease_expired;
         if self.failures.len() > FAILED_TRIGGERS_MAX {
             self.failures.pop_first();
         }
@@ -316,7 +330,7 @@ impl LatenessRecorder {
             return;
         }
         self.events.late_counts[late.cause as usize] += 1;
-        if self.events.late.len() == RECENT_MAX {
+        if self.events.late.len() == RECENT_LATE_TRIGGERS_MAX {
             self.events.late.pop_front();
         }
         self.events.late.push_back(late);
@@ -332,9 +346,9 @@ pub(super) struct AttemptInfo {
 }
 
 impl AttemptInfo {
-    pub fn of(held: &Lease) -> Self {
-        let is_first_attempt = held.attempt == 1 && !held.lane.class().is_retry();
-        AttemptInfo { lane: held.lane, first_was_late: is_first_attempt.then_some(held.is_late) }
+    pub fn of(lease: &Lease) -> Self {
+        let is_first_attempt = lease.attempt == 1 && !lease.lane.class().is_retry();
+        AttemptInfo { lane: lease.lane, first_was_late: is_first_attempt.then_some(lease.is_late) }
     }
 }
 
@@ -366,8 +380,8 @@ mod tests {
         fired: Timestamp::from_millis(10_000),
         delivered: Timestamp::from_millis(10_000),
         leaderless_period: (Timestamp::from_millis(1_000), Timestamp::from_millis(2_000)),
-        firing_wait: None,
-        delivery_wait: None,
+        firing_wait_cause: None,
+        delivery_wait_cause: None,
     };
 
     fn cause(facts: FirstDelivery) -> (&'static str, &'static str) {
@@ -387,11 +401,18 @@ mod tests {
         assert_eq!(cause(facts), ("no_leader", "no leader"));
         // The previous leader fired it and stopped before dispatching it. The new leader is in its grace period.
         let facts = FirstDelivery { leaderless_period: (at(10_000), at(11_000)), delivered: at(11_900), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::Grace), ..facts }), ("no_leader", "no leader"));
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::Grace), ..facts }),
+            ("no_leader", "no leader")
+        );
         let facts = FirstDelivery { leaderless_period: (at(10_000), at(10_400)), ..facts };
-        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::Grace), ..facts }), ("no_leader", "grace"));
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::Grace), ..facts }),
+            ("no_leader", "grace")
+        );
         // An hour without executors outweighs a short time without a leader.
-        let facts = FirstDelivery { delivered: at(3_610_000), delivery_wait: Some(WaitCause::NoExecutor), ..facts };
+        let facts =
+            FirstDelivery { delivered: at(3_610_000), delivery_wait_cause: Some(WaitCause::NoExecutor), ..facts };
         assert_eq!(cause(facts), ("no_credit", "no executor"));
     }
 
@@ -402,7 +423,7 @@ mod tests {
         assert_eq!(cause(facts), ("consensus", "decided late"));
         // The cause stays the same if a shorter wait for credit follows.
         assert_eq!(
-            cause(FirstDelivery { delivery_wait: Some(WaitCause::NoCredit), ..facts }),
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::NoCredit), ..facts }),
             ("consensus", "decided late")
         );
     }
@@ -413,10 +434,10 @@ mod tests {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
         assert_eq!(cause(facts), ("dispatch_queue", "queued"));
         assert_eq!(
-            cause(FirstDelivery { delivery_wait: Some(WaitCause::Queued), ..facts }),
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::Queued), ..facts }),
             ("dispatch_queue", "queued")
         );
-        let facts = FirstDelivery { delivery_wait: Some(WaitCause::Undecided), ..facts };
+        let facts = FirstDelivery { delivery_wait_cause: Some(WaitCause::Undecided), ..facts };
         assert_eq!(cause(facts), ("dispatch_queue", "undecided outcomes"));
     }
 
@@ -424,12 +445,16 @@ mod tests {
     #[test]
     fn held_back_by_its_topic() {
         let released = FirstDelivery { fired: at(19_000), delivered: at(19_100), ..IN_TIME };
-        assert_eq!(cause(FirstDelivery { firing_wait: Some(WaitCause::Paused), ..released }), ("rate_limit", "paused"));
         assert_eq!(
-            cause(FirstDelivery { firing_wait: Some(WaitCause::RateLimit), ..released }),
+            cause(FirstDelivery { firing_wait_cause: Some(WaitCause::Paused), ..released }),
+            ("rate_limit", "paused")
+        );
+        assert_eq!(
+            cause(FirstDelivery { firing_wait_cause: Some(WaitCause::RateLimit), ..released }),
             ("rate_limit", "rate")
         );
-        let full = FirstDelivery { delivered: at(19_100), delivery_wait: Some(WaitCause::Concurrency), ..IN_TIME };
+        let full =
+            FirstDelivery { delivered: at(19_100), delivery_wait_cause: Some(WaitCause::Concurrency), ..IN_TIME };
         assert_eq!(cause(full), ("rate_limit", "concurrency"));
     }
 
@@ -438,10 +463,13 @@ mod tests {
     fn no_executor_took_it() {
         let facts = FirstDelivery { delivered: at(11_700), ..IN_TIME };
         assert_eq!(
-            cause(FirstDelivery { delivery_wait: Some(WaitCause::NoExecutor), ..facts }),
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::NoExecutor), ..facts }),
             ("no_credit", "no executor")
         );
-        assert_eq!(cause(FirstDelivery { delivery_wait: Some(WaitCause::NoCredit), ..facts }), ("no_credit", "busy"));
+        assert_eq!(
+            cause(FirstDelivery { delivery_wait_cause: Some(WaitCause::NoCredit), ..facts }),
+            ("no_credit", "busy")
+        );
     }
 
     /// Fails if `cause_of_late_completion` ignores the time without a leader, or blames even a short one.
@@ -468,7 +496,7 @@ mod tests {
         let events = &lateness.events;
         assert_eq!(
             (lateness.slow_commits.len(), lateness.failures.len(), events.late.len()),
-            (SLOW_COMMITS_MAX, FAILED_TRIGGERS_MAX, RECENT_MAX)
+            (SLOW_COMMITS_MAX, FAILED_TRIGGERS_MAX, RECENT_LATE_TRIGGERS_MAX)
         );
         assert_eq!(events.late_counts, [0, 0, 0, 0, 0, 100_000]);
         assert_eq!(events.late.back().map(|late| late.due), Some(at(99_999)), "the newest are kept");

@@ -70,8 +70,8 @@ pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
 pub use types::{
     Action, Config, Decision, Delivery, ExtendResult, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
-    ProposalTicket, RetryHints, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic, Verdict, WaitCause,
-    Welcome, WorkProgress, WorkResult,
+    OutcomeVerdict, ProposalTicket, RetryHints, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic,
+    WaitCause, Welcome, WorkProgress, WorkResult,
 };
 pub use withdraw::Withdrawal;
 
@@ -201,14 +201,14 @@ impl TopicState {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
         // If missing or busy executors have caused the backlog, they stay its cause while other topics are served.
-        lane.delivery_wait = lane.has_backlog().then_some(match (lane.delivery_wait, cause) {
+        lane.delivery_wait_cause = lane.has_backlog().then_some(match (lane.delivery_wait_cause, cause) {
             (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
         });
         lane.is_saturated = cause == WaitCause::NoCredit && lane.ready_count > 0;
         let waits_to_fire = paused || lane.marks.released.is_some() && lane.may_have_unreleased;
-        if lane.delivery_wait.is_none() && !waits_to_fire {
-            lane.firing_wait = None;
+        if lane.delivery_wait_cause.is_none() && !waits_to_fire {
+            lane.firing_wait_cause = None;
         }
     }
 }
@@ -264,7 +264,7 @@ impl Dispatcher {
             for lane in &mut existing.lanes {
                 // The first deliveries after a pause were delayed by it, however long ago it ended.
                 if settings.paused {
-                    lane.firing_wait = Some(WaitCause::Paused);
+                    lane.firing_wait_cause = Some(WaitCause::Paused);
                 }
                 lane.may_have_unreleased = true;
             }
@@ -276,7 +276,7 @@ impl Dispatcher {
 
     fn add_topic(&mut self, now: Now, topic: Topic) {
         let id = topic.id;
-        let namespace = match self.topics.first_in_namespace(&topic.namespace) {
+        let namespace_index = match self.topics.first_in_namespace(&topic.namespace) {
             Some(existing) => existing.namespace_index,
             None => {
                 self.namespace_turns.push(NamespaceTurns::default());
@@ -291,13 +291,13 @@ impl Dispatcher {
         let firing_wait = topic.settings.paused.then_some(WaitCause::Paused);
         let lane = |class| {
             let mut lane = LaneState::new(LaneId::new(id, class));
-            lane.firing_wait = firing_wait;
+            lane.firing_wait_cause = firing_wait;
             lane
         };
         let state = TopicState {
             info: Arc::new(topic),
             lease_history: LeaseDurationHistory::default(),
-            namespace_index: namespace,
+            namespace_index,
             shards: assign::ShardAssignment::default(),
             lanes: Class::DELIVERABLE.map(lane),
             in_flight: 0,
@@ -318,9 +318,9 @@ impl Dispatcher {
 
     /// Sets the longer lease durations that a topic had before, which executors may still use. Call it after each
     /// [`Self::set_topic`].
-    pub fn set_lease_history(&mut self, id: TopicId, leases: LeaseDurationHistory) {
+    pub fn set_lease_history(&mut self, id: TopicId, history: LeaseDurationHistory) {
         if let Some(topic) = self.topics.get_mut(&id) {
-            topic.lease_history = leases;
+            topic.lease_history = history;
         }
     }
 
@@ -452,7 +452,7 @@ impl Dispatcher {
             key_grace,
             self.delivery.next_wake(self.grace_end),
             self.next_proposal_retry(),
-            self.rate_limiter.next_release(self.watermark, &self.topics, &self.sessions),
+            self.rate_limiter.next_release_time(self.watermark, &self.topics, &self.sessions),
             self.next_share_change(),
         ];
         wake_times.into_iter().flatten().min()

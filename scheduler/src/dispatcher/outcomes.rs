@@ -10,7 +10,7 @@ use super::Dispatcher;
 use super::lanes::{DeliveryEffect, LaneState};
 use super::leases::{Lease, LeasePhase};
 use super::proposals::{PendingSuccess, Proposal};
-use super::types::{Decision, Origin, Outcome, ProposalTicket, RetryHints, RowSource, Verdict, WorkResult};
+use super::types::{Decision, Origin, Outcome, OutcomeVerdict, ProposalTicket, RetryHints, RowSource, WorkResult};
 use super::withdraw::Withdrawal;
 use crate::command::run_codec::{self, Success};
 use crate::command::{Complete, DeliveryRef, Fail, Kind, Retry, Token};
@@ -56,7 +56,7 @@ impl Dispatcher {
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
         let is_executor_full = matches!(from, Origin::Session(session) if self.sessions.free_credit(session) == 0);
         let has_backlog = topic.lanes.iter().any(LaneState::has_backlog);
-        let has_concurrency_limit = topic.slots_free().is_some();
+        let has_concurrency_limit = topic.free_concurrency_slots().is_some();
         if self.has_undecided_outcomes() || is_executor_full || has_backlog || has_concurrency_limit {
             return Ok(false);
         }
@@ -74,9 +74,9 @@ impl Dispatcher {
             let is_current = self.leases.find_in_flight(&lease, &self.topics).is_some();
             if is_current {
                 let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::InDoubt };
-                self.take_back(now, generation, effect);
+                self.take_back_for_redelivery(now, generation, effect);
             }
-            let verdict = if is_current { Verdict::Accepted } else { Verdict::Superseded };
+            let verdict = if is_current { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded };
             // A verdict that needed no log entry has no receipt, hence `None`.
             return self.sessions.queue_verdict(from, sequence, verdict, None);
         }
@@ -87,27 +87,27 @@ impl Dispatcher {
         if matches!(result, WorkResult::EndedWithoutEffect { .. })
             && known_lease.is_none_or(|known_lease| known_lease.token != lease.token)
         {
-            self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
+            self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
             return;
         }
         // A leader between the lease's term and this one may have dispatched the work to another executor, which may
         // have done it. So dispatch it again, and let that handler check.
         if matches!(result, WorkResult::EndedWithoutEffect { .. }) && lease.token.term + 1 < self.term.term {
             if self.leases.find_in_flight(&lease, &self.topics).is_some() {
-                self.take_back(now, generation, DeliveryEffect::InDoubt);
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
             }
-            return self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
+            return self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
         }
         let mut attempt = lease.attempt;
-        let mut held = None;
+        let mut leased_generation = None;
         if let Some(known_lease) = known_lease {
             if lease.token < known_lease.token && !matches!(result, WorkResult::Success { .. }) {
-                self.sessions.queue_verdict(from, sequence, Verdict::Superseded, None);
+                self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
                 return;
             }
             if lease.token == known_lease.token && known_lease.is_working() {
                 attempt = known_lease.attempt;
-                held = Some(generation);
+                leased_generation = Some(generation);
                 let Lease { lane, started_at: started, .. } = *known_lease;
                 let is_plain_success = match &result {
                     WorkResult::Success { business, output } => business.is_empty() && output.is_empty(),
@@ -138,7 +138,7 @@ impl Dispatcher {
                 }
             }
         }
-        let report = Some(DeliveryRef {
+        let delivery = Some(DeliveryRef {
             namespace: lease.namespace.to_string(),
             id: lease.id.to_string(),
             generation: generation.number(),
@@ -146,10 +146,10 @@ impl Dispatcher {
             attempt,
             executor: executor.to_string(),
         });
-        let command = command_for(result, report, held.is_some());
+        let command = command_for(result, delivery, leased_generation.is_some());
         self.proposals.propose_single(
             command,
-            held.and_then(|generation| self.leases.get(generation)),
+            leased_generation.and_then(|generation| self.leases.get(generation)),
             Some((from, sequence)),
         );
     }
@@ -165,7 +165,7 @@ impl Dispatcher {
         };
         match proposal {
             Proposal::Run { lane, successes } => self.finish_run(now, lane, successes, index, time, &reply),
-            Proposal::Single { command, lease: held, attempt_info, to } => {
+            Proposal::Single { command, lease: held, attempt_info, reply_to: to } => {
                 self.proposals.count_decided_outcomes(1);
                 self.count_outcome(now, attempt_info.map(|info| info.lane.topic()), &command, &reply);
                 if let (Some(attempt_info), Reply::Decided(receipt)) = (attempt_info, &reply) {
@@ -201,19 +201,20 @@ impl Dispatcher {
         let is_rejected = matches!(reply, Reply::Refused(refusal) if *refusal != Refusal::NotFound);
         // A withdrawal completes work that no executor has received. If it is rejected, no executor can continue, so
         // the work goes back into the lane.
-        let keeps_working = is_rejected && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_proposal(command);
+        let keeps_working =
+            is_rejected && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_withdrawal_command(command);
         // A command whose result was lost is proposed again. By then the row may be held for its next attempt,
         // so compare the tokens.
-        let awaits = |held: &Lease, token| held.phase == LeasePhase::Deciding && held.token == token;
+        let awaits_this_decision = |held: &Lease, token| held.phase == LeasePhase::Deciding && held.token == token;
         if let Some((generation, token)) = held
-            && self.leases.get(generation).is_some_and(|held| awaits(held, token))
+            && self.leases.get(generation).is_some_and(|held| awaits_this_decision(held, token))
         {
             if keeps_working {
                 self.resume_lease(now, generation);
             } else if has_ended {
                 self.remove_lease(now, generation);
             } else {
-                self.take_back(now, generation, DeliveryEffect::InDoubt);
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
             }
         }
     }
@@ -221,25 +222,25 @@ impl Dispatcher {
     fn finish_run(
         &mut self,
         now: Now,
-        id: LaneId,
+        lane_id: LaneId,
         successes: Vec<PendingSuccess>,
         index: u64,
         time: Timestamp,
         reply: &Reply,
     ) {
         self.proposals.count_decided_outcomes(successes.len());
-        self.floors.record_ended_rows(id);
+        self.floors.record_ended_rows(lane_id);
         let Reply::RunDecided { rejected } = reply else {
-            return self.fail_run(now, id, successes, reply);
+            return self.fail_run(now, lane_id, successes, reply);
         };
-        if let Some(topic) = self.topics.get_mut(&id.topic()) {
+        if let Some(topic) = self.topics.get_mut(&lane_id.topic()) {
             topic.activity_minute_mut(now.time).completed += successes.len().saturating_sub(rejected.len()) as u64;
             let info = topic.info.clone();
-            if let Some(lane) = topic.lane_mut(id) {
+            if let Some(lane) = topic.lane_mut(lane_id) {
                 lane.runs_in_flight -= 1;
                 for PendingSuccess { success: Success { position, .. }, id: trigger_id, is_late, .. } in &successes {
                     // Positions listed in the entry's effects were already removed and counted.
-                    if self.leases.remove_at(id, *position).is_some() {
+                    if self.leases.remove_at(lane_id, *position).is_some() {
                         lane.leased_positions.remove(position);
                         lane.record_end(*position);
                     }
@@ -257,7 +258,7 @@ impl Dispatcher {
         for PendingSuccess { success, fired, reply_to: to, sequence, .. } in successes {
             let Success { position, executor, token_counter: counter } = success;
             if rejected.binary_search(&position).is_ok() {
-                self.sessions.queue_verdict(to, sequence, Verdict::AlreadyDecided, None);
+                self.sessions.queue_verdict(to, sequence, OutcomeVerdict::AlreadyDecided, None);
                 continue;
             }
             let receipt = Receipt {
@@ -271,14 +272,14 @@ impl Dispatcher {
                 attempt: 1,
                 token: Some(Token { epoch, term, counter }),
             };
-            self.sessions.queue_verdict(to, sequence, Verdict::Accepted, Some(receipt));
+            self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Accepted, Some(receipt));
         }
     }
 
     /// Handles a run that was rejected as a whole, which should never happen. Its rows that have not ended are
     /// delivered again.
-    fn fail_run(&mut self, now: Now, id: LaneId, successes: Vec<PendingSuccess>, reply: &Reply) {
-        if let Some(lane) = self.topics.lane_mut(id) {
+    fn fail_run(&mut self, now: Now, lane_id: LaneId, successes: Vec<PendingSuccess>, reply: &Reply) {
+        if let Some(lane) = self.topics.lane_mut(lane_id) {
             lane.runs_in_flight -= 1;
         }
         let refusal = match reply {
@@ -286,10 +287,10 @@ impl Dispatcher {
             _ => Refusal::Invalid { field: "run", expected: "an answer to a run" },
         };
         for PendingSuccess { success, reply_to: to, sequence, .. } in successes {
-            if self.leases.at(id, success.position).is_some() {
-                self.take_back(now, success.position.generation, DeliveryEffect::InDoubt);
+            if self.leases.at(lane_id, success.position).is_some() {
+                self.take_back_for_redelivery(now, success.position.generation, DeliveryEffect::InDoubt);
             }
-            self.sessions.queue_verdict(to, sequence, Verdict::Refused(refusal.clone()), None);
+            self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Refused(refusal.clone()), None);
         }
     }
 
@@ -364,31 +365,33 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
     successes.iter().take(rows_max).take_while(fits).count()
 }
 
-fn command_for(result: WorkResult, report: Option<DeliveryRef>, is_from_holder: bool) -> Kind {
+fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_holder: bool) -> Kind {
     // Only the executor with the current lease can know that no other executor has done the work.
-    let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_holder, ..hints };
+    let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_lease_holder, ..hints };
     match result {
         WorkResult::Success { business, output } => {
-            Kind::Complete(Complete { delivery: report, business_command: business, output })
+            Kind::Complete(Complete { delivery, business_command: business, output })
         }
         WorkResult::EndedWithoutEffect { business } => {
-            Kind::Complete(Complete { delivery: report, business_command: business, output: Bytes::new() })
+            Kind::Complete(Complete { delivery, business_command: business, output: Bytes::new() })
         }
-        WorkResult::Retry { error, after, hints } => retry_command(report, error, after, false, verified_hints(hints)),
+        WorkResult::Retry { error, after, hints } => {
+            retry_command(delivery, error, after, false, verified_hints(hints))
+        }
         WorkResult::Snooze { reason, after, hints } => {
-            retry_command(report, reason, after, true, verified_hints(hints))
+            retry_command(delivery, reason, after, true, verified_hints(hints))
         }
         WorkResult::Release { .. } => unreachable!("a release needs no command"),
-        WorkResult::Fail { error } => Kind::Fail(Fail { delivery: report, error: truncate_error(error) }),
+        WorkResult::Fail { error } => Kind::Fail(Fail { delivery, error: truncate_error(error) }),
     }
 }
 
-fn retry_command(report: Option<DeliveryRef>, error: String, after: Delay, snooze: bool, hints: RetryHints) -> Kind {
+fn retry_command(delivery: Option<DeliveryRef>, error: String, after: Delay, snooze: bool, hints: RetryHints) -> Kind {
     let error = truncate_error(error);
     let retry_after_ms = after.as_millis();
-    let RetryHints { at_least, at_once, no_effect } = hints;
+    let RetryHints { only_lengthens_backoff: at_least, needs_no_delay: at_once, no_effect } = hints;
     Kind::Retry(Retry {
-        delivery: report,
+        delivery,
         error,
         retry_after_ms,
         lease_expired: false,
@@ -399,13 +402,13 @@ fn retry_command(report: Option<DeliveryRef>, error: String, after: Delay, snooz
     })
 }
 
-fn verdict_of_reply(reply: Reply) -> (Verdict, Option<Receipt>) {
+fn verdict_of_reply(reply: Reply) -> (OutcomeVerdict, Option<Receipt>) {
     match reply {
-        Reply::Decided(receipt) => (Verdict::Accepted, Some(receipt)),
-        Reply::AlreadyDecided(receipt) => (Verdict::AlreadyDecided, Some(receipt)),
-        Reply::Superseded => (Verdict::Superseded, None),
-        Reply::Refused(Refusal::NotFound) => (Verdict::NotFound, None),
-        Reply::Refused(refusal) => (Verdict::Refused(refusal), None),
+        Reply::Decided(receipt) => (OutcomeVerdict::Accepted, Some(receipt)),
+        Reply::AlreadyDecided(receipt) => (OutcomeVerdict::AlreadyDecided, Some(receipt)),
+        Reply::Superseded => (OutcomeVerdict::Superseded, None),
+        Reply::Refused(Refusal::NotFound) => (OutcomeVerdict::NotFound, None),
+        Reply::Refused(refusal) => (OutcomeVerdict::Refused(refusal), None),
         // These reply to other commands. A success with a business command is answered with `Decided`.
         Reply::Scheduled { .. }
         | Reply::Existed { .. }
@@ -417,7 +420,7 @@ fn verdict_of_reply(reply: Reply) -> (Verdict, Option<Receipt>) {
         | Reply::Done
         | Reply::Business(_) => {
             let expected = "an answer to an outcome";
-            (Verdict::Refused(Refusal::Invalid { field: "reply", expected }), None)
+            (OutcomeVerdict::Refused(Refusal::Invalid { field: "reply", expected }), None)
         }
     }
 }

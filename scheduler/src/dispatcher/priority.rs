@@ -19,7 +19,7 @@ pub(super) const YIELDING_LANES: [usize; 2] = [LANES_BY_PRIORITY[0][1], LANES_BY
 pub(super) type RetryDebts = [RetryDebt; YIELDING_LANES.len()];
 
 /// Returns the debt of the lane with this index, if it can have one.
-pub(super) fn debt_of(debts: &mut RetryDebts, index: usize) -> Option<&mut RetryDebt> {
+pub(super) fn retry_debt_of(debts: &mut RetryDebts, index: usize) -> Option<&mut RetryDebt> {
     YIELDING_LANES.into_iter().zip(debts).find_map(|(yielding, debt)| (yielding == index).then_some(debt))
 }
 
@@ -45,7 +45,7 @@ impl RetryDebt {
     }
 
     /// Returns how many rows of a lower priority go first now. The debt is settled whether or not such rows wait.
-    pub fn settle(&mut self) -> u32 {
+    pub fn take_owed_deliveries(&mut self) -> u32 {
         let owed = self.retries / RETRIES_PER_YIELD;
         self.retries %= RETRIES_PER_YIELD;
         owed

@@ -38,7 +38,7 @@ pub(super) enum Proposal {
         command: Box<Kind>,
         lease: Option<(Generation, Token)>,
         attempt_info: Option<AttemptInfo>,
-        to: Option<(Origin, u64)>,
+        reply_to: Option<(Origin, u64)>,
     },
     /// A move of a rate-limited lane's released mark to `to`, which lets `count` rows fire.
     Release { lane: LaneId, to: Position, count: u64 },
@@ -71,17 +71,20 @@ impl Proposals {
 
     /// Proposes an outcome that is not merged with others. `reply_to` is the caller that waits for the decision, with
     /// the outcome's sequence number.
-    pub fn propose_single(&mut self, command: Kind, lease: Option<&Lease>, to: Option<(Origin, u64)>) {
+    pub fn propose_single(&mut self, command: Kind, lease: Option<&Lease>, reply_to: Option<(Origin, u64)>) {
         self.count_new_outcome();
         let attempt_info = lease.map(AttemptInfo::of);
-        let held = lease.map(|lease| (lease.position.generation, lease.token));
+        let generation_and_token = lease.map(|lease| (lease.position.generation, lease.token));
         if lease.is_none()
-            && let Some(report) = delivery_ref_of(&command)
+            && let Some(delivery) = delivery_ref_of(&command)
         {
             // Outcomes are counted by topic. Without a lease, the topic is known only when the row leaves its lane.
-            self.unleased_outcomes.entry(Generation::from_number(report.generation)).or_default();
+            self.unleased_outcomes.entry(Generation::from_number(delivery.generation)).or_default();
         }
-        self.propose(command.clone(), Proposal::Single { command: Box::new(command), lease: held, attempt_info, to });
+        self.propose(
+            command.clone(),
+            Proposal::Single { command: Box::new(command), lease: generation_and_token, attempt_info, reply_to },
+        );
     }
 
     pub fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {

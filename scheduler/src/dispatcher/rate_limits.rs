@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use super::lanes::LaneState;
-use super::priority::{LANES_BY_PRIORITY, YIELDING_LANES, debt_of};
+use super::priority::{LANES_BY_PRIORITY, YIELDING_LANES, retry_debt_of};
 use super::proposals::Proposals;
 use super::types::{RowSource, Topic, WaitCause};
 use super::{Sessions, TopicState, Topics};
@@ -157,10 +157,10 @@ impl TopicState {
     /// Returns whether an executor could take more work, but has no ready rows.
     fn has_idle_member(&self, sessions: &Sessions) -> bool {
         let mut members = self.shards.members().iter().enumerate();
-        self.slots_free() != Some(0)
+        self.free_concurrency_slots() != Some(0)
             && members.any(|(index, member)| {
                 let has_room = sessions.free_credit(member.session) > 0;
-                has_room && self.lanes.iter().all(|lane| lane.head(index).is_none())
+                has_room && self.lanes.iter().all(|lane| lane.first_ready_row(index).is_none())
             })
     }
 }
@@ -211,9 +211,9 @@ impl RateLimiter {
                     continue;
                 };
                 let capacity = TokenBucket::capacity(rate);
-                let mut debt = debt_of(&mut topic.firing_debts, index);
+                let mut debt = retry_debt_of(&mut topic.firing_debts, index);
                 let yielded_tokens =
-                    debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.settle());
+                    debt.as_mut().filter(|_| yields && tokens_left > 0).map_or(0, |debt| debt.take_owed_deliveries());
                 let count_max = match tokens_left.saturating_sub(yielded_tokens.into()) {
                     0 => 0,
                     usable => usable.min(capacity.saturating_sub(lane.count_released_undelivered(
@@ -223,7 +223,7 @@ impl RateLimiter {
                     )?)),
                 };
                 if count_max == 0 {
-                    lane.firing_wait = Some(WaitCause::RateLimit);
+                    lane.firing_wait_cause = Some(WaitCause::RateLimit);
                     continue;
                 }
                 let to = Position::end_of(watermark);
@@ -242,7 +242,7 @@ impl RateLimiter {
                         // Cancelled rows may still be counted.
                         lane.waiting_count = None;
                         if !lane.has_backlog() {
-                            lane.firing_wait = None;
+                            lane.firing_wait_cause = None;
                         }
                     }
                 }
@@ -255,7 +255,7 @@ impl RateLimiter {
     }
 
     /// Returns when a rate-limited topic may fire more, if it waits only for its bucket.
-    pub fn next_release(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
+    pub fn next_release_time(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
         let topics = self.topic_ids.iter().filter_map(|id| topics.get(id));
         let waiting = topics.filter_map(|topic| {
             let rate = topic.partition_rate_milli().filter(|_| !topic.is_rate_share_unusable())?;

@@ -55,7 +55,7 @@ impl Dispatcher {
 
     /// Returns whether retries of these topics may be waiting.
     pub fn has_waiting_retries(&self, namespace: &Arc<str>, topics: &[Arc<str>]) -> bool {
-        let topics = topics.iter().filter_map(|name| self.topics.named(namespace, name));
+        let topics = topics.iter().filter_map(|name| self.topics.find_by_name(namespace, name));
         let mut lanes = topics.flat_map(|topic| &topic.lanes);
         lanes.any(|lane| lane.id.class().is_retry() && lane.has_backlog())
     }
@@ -65,7 +65,7 @@ impl Dispatcher {
     /// earlier polls whose responses were lost, because their work may become available again.
     pub fn omit_idle_topics(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
-            let topic = self.topics.named(&hello.namespace, name);
+            let topic = self.topics.find_by_name(&hello.namespace, name);
             !hello.lost_polls.is_empty()
                 || topic.is_some_and(|topic| topic.waiting_priority().is_some() || topic.limit_share.is_some())
         });
@@ -86,7 +86,7 @@ impl TopicState {
     }
 
     fn reached_limit(&self, now: Uptime) -> Option<(WaitCause, Option<Uptime>)> {
-        if self.slots_free() == Some(0) {
+        if self.free_concurrency_slots() == Some(0) {
             return Some((WaitCause::Concurrency, None));
         }
         let rate = self.partition_rate_milli()?;

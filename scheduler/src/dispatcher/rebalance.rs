@@ -28,7 +28,7 @@ impl TopicState {
     ) -> Option<Uptime> {
         let mut next = None;
         for (index, &credit) in free_credits.iter().enumerate() {
-            let is_overloaded = credit == 0 && self.lanes.iter().any(|lane| lane.head(index).is_some());
+            let is_overloaded = credit == 0 && self.lanes.iter().any(|lane| lane.first_ready_row(index).is_some());
             let member = &mut self.shards.members_mut()[index];
             member.overloaded_since = is_overloaded.then(|| member.overloaded_since.unwrap_or(now));
             let at = member.overloaded_since.map(|since| since.after(wait_max));

@@ -21,7 +21,7 @@ pub struct Status {
     /// Number of reported outcomes that the log has not decided.
     pub undecided_outcomes: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
-    pub held: usize,
+    pub dispatched: usize,
     /// The part of `dispatched` whose executors have lost their stream. They may reconnect soon, or never.
     pub disconnected_work: SessionlessWork,
     /// The part of `dispatched` that went to unary polls. The dispatcher cannot see whether it is being worked on.
@@ -79,7 +79,7 @@ pub struct LaneStatus {
     /// Whether there may be more waiting rows that were not read.
     pub may_have_unread: bool,
     /// Number of rows that were dispatched and have not ended.
-    pub held: usize,
+    pub dispatched: usize,
     /// The oldest row that is ready or dispatched. In a retry lane, its time is the retry time.
     pub oldest: Option<Position>,
     /// The oldest ready row.
@@ -132,7 +132,7 @@ impl Dispatcher {
             sessions: sessions.collect(),
             lanes: lanes.filter_map(|(topic, index)| topic.lane_status(index)).collect(),
             undecided_outcomes: self.proposals.undecided_outcomes(),
-            held: self.leases.len(),
+            dispatched: self.leases.len(),
             disconnected_work: self.sessionless_work(now, false),
             polled_work: self.sessionless_work(now, true),
             ready_bytes: self.ready_bytes,
@@ -150,7 +150,7 @@ impl Dispatcher {
             return SessionlessWork::default();
         }
         let is_unattended =
-            |held: &Lease| held.is_working() && held.is_poll == polled && self.sessions.get(held.session).is_none();
+            |lease: &Lease| lease.is_working() && lease.is_poll == polled && self.sessions.get(lease.session).is_none();
         let generations = self.leases.generations_where(is_unattended);
         let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
         SessionlessWork {
@@ -172,7 +172,7 @@ impl TopicState {
         let delivery_wait = lane.has_backlog().then(|| match self.shards.members() {
             _ if self.info.settings.paused => WaitCause::Paused,
             [] => WaitCause::NoExecutor,
-            _ => lane.delivery_wait.unwrap_or(WaitCause::Queued),
+            _ => lane.delivery_wait_cause.unwrap_or(WaitCause::Queued),
         });
         if !lane.has_backlog() && lane.leased_positions.is_empty() && firing_wait.is_none() {
             return None;
@@ -184,7 +184,7 @@ impl TopicState {
             ready: lane.ready_count,
             // Of a hot shard, only the first rows have been read.
             may_have_unread: lane.may_have_unread || !lane.hot_shards.is_empty(),
-            held: lane.leased_positions.len(),
+            dispatched: lane.leased_positions.len(),
             oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),
             oldest_ready: lane.first_ready(),
             wait_cause: delivery_wait.or(firing_wait),

@@ -32,7 +32,7 @@ impl Topics {
         self.by_id.values_mut()
     }
 
-    pub fn named(&self, namespace: &Arc<str>, name: &Arc<str>) -> Option<&TopicState> {
+    pub fn find_by_name(&self, namespace: &Arc<str>, name: &Arc<str>) -> Option<&TopicState> {
         self.get(self.ids_by_name.get(&(namespace.clone(), name.clone()))?)
     }
 
@@ -83,7 +83,7 @@ impl Topics {
             lane.may_have_unreleased = true;
             lane.waiting_count = None;
             if has_no_executor {
-                lane.delivery_wait = Some(WaitCause::NoExecutor);
+                lane.delivery_wait_cause = Some(WaitCause::NoExecutor);
             }
         }
     }
@@ -103,14 +103,14 @@ impl Topics {
         max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
     }
 
-    pub fn delivery_ref_for(&self, held: &Lease) -> DeliveryRef {
+    pub fn delivery_ref_for(&self, lease: &Lease) -> DeliveryRef {
         DeliveryRef {
-            namespace: self.namespace_of(held.lane).map(ToString::to_string).unwrap_or_default(),
-            id: held.id.to_string(),
-            generation: held.position.generation.number(),
-            token: Some(held.token),
-            attempt: held.attempt,
-            executor: held.executor.to_string(),
+            namespace: self.namespace_of(lease.lane).map(ToString::to_string).unwrap_or_default(),
+            id: lease.id.to_string(),
+            generation: lease.position.generation.number(),
+            token: Some(lease.token),
+            attempt: lease.attempt,
+            executor: lease.executor.to_string(),
         }
     }
 }

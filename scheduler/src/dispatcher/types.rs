@@ -154,7 +154,7 @@ pub struct Row {
 impl Row {
     pub(super) fn location(&self, lane: LaneId) -> RowLocation {
         let Row { position, shard, attempt, fired, .. } = *self;
-        RowLocation { lane, position, shard, attempt, ended_token: None, fired }
+        RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, fired }
     }
 
     pub(super) fn is_last_attempt(&self, topic: &Topic) -> bool {
@@ -200,7 +200,7 @@ pub struct RowLocation {
     /// The number of its next attempt, counted from 1.
     pub attempt: u32,
     /// The token of its latest failure or snooze. That lease has ended, and so have all earlier ones.
-    pub ended_token: Option<Token>,
+    pub last_ended_lease_token: Option<Token>,
     /// The entry that fired it.
     pub fired: FiringEntry,
 }
@@ -281,7 +281,7 @@ pub struct HeldLease {
 }
 
 impl HeldLease {
-    pub(super) fn is_from_before(&self, term: &Term) -> bool {
+    pub(super) fn is_from_earlier_term(&self, term: &Term) -> bool {
         self.token.epoch == term.epoch && self.token.term < term.term
     }
 }
@@ -386,9 +386,9 @@ impl WorkResult {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RetryHints {
     /// The delay can only lengthen the policy's backoff.
-    pub at_least: bool,
+    pub only_lengthens_backoff: bool,
     /// The work was interrupted, and needs no delay.
-    pub at_once: bool,
+    pub needs_no_delay: bool,
     /// Neither this delivery nor an earlier one had an effect.
     pub no_effect: bool,
 }
@@ -398,14 +398,14 @@ pub struct RetryHints {
 pub struct OutcomeResult {
     /// The sequence number of the outcome.
     pub sequence: u64,
-    pub verdict: Verdict,
+    pub verdict: OutcomeVerdict,
     /// The receipt of the outcome that counted, if it is available.
     pub receipt: Option<Receipt>,
 }
 
 /// Whether an outcome counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum OutcomeVerdict {
     /// This report decided the outcome, and it is durable on a majority.
     Accepted,
     /// The outcome had already been decided.
@@ -513,7 +513,7 @@ pub enum Action {
     Assigned {
         session: SessionId,
         topic: Arc<str>,
-        owned: u32,
+        owned_shards: u32,
         /// Increases with every change of the topic's assignment.
         version: u64,
     },

@@ -19,12 +19,12 @@ pub struct Withdrawal {
     pub id: String,
     pub generation: Generation,
     /// The business command to apply with the completion.
-    pub business: Bytes,
+    pub business_command: Bytes,
 }
 
 impl Withdrawal {
     /// Returns whether a proposal is a withdrawal. It must not enter the log in a later term than its dispatcher's.
-    pub fn is_proposal(command: &Kind) -> bool {
+    pub fn is_withdrawal_command(command: &Kind) -> bool {
         let Kind::Complete(Complete { delivery: Some(report), .. }) = command else { return false };
         report.token.is_none() && report.executor == EXECUTOR
     }
@@ -35,7 +35,7 @@ impl Dispatcher {
     /// Returns false, and does nothing, if an executor may have received it. If the source cannot be read, nothing is
     /// proposed.
     pub fn withdraw(&mut self, withdrawal: Withdrawal, source: &dyn RowSource) -> Result<bool, StoreError> {
-        let Withdrawal { namespace, id, generation, business } = withdrawal;
+        let Withdrawal { namespace, id, generation, business_command: business } = withdrawal;
         let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();
         let Some(row) = located.filter(|row| self.was_never_delivered(row)) else { return Ok(false) };
         self.withhold_from_delivery(&id, row);

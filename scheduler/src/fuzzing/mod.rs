@@ -33,7 +33,8 @@ pub const KEYS: Target = Target::new("scheduler-keys", fuzz_keys);
 pub const ENTRIES: Target = Target::new("scheduler-entries", fuzz_entries);
 
 /// The state machine over a log of any entries.
-pub const MACHINE: Target = Target::new("scheduler-machine", machine::run).rounds(4_000).allocates(16 << 20);
+pub const MACHINE: Target =
+    Target::new("scheduler-machine", machine::run).input_count(4_000).allocated_bytes_max(16 << 20);
 
 /// Checks that a successfully decoded value survives a round trip. Returns whether it was decoded.
 fn round_trips<T: Debug + PartialEq, E: Debug>(
@@ -90,7 +91,7 @@ fn fuzz_values(bytes: &[u8]) -> bool {
         // A place is a trigger's index in the entry that scheduled it.
         for place in run.places().filter_map(|place| u16::try_from(place).ok()) {
             let (group, item) = run.find_item(place).expect("a place of the run");
-            let _ = (group.executor(item), group.token(item), group.fired());
+            let _ = (group.executor(item), group.token(item), group.firing_entry());
         }
     }
     if let Ok((id, trigger)) = decode_trigger(&shared) {

@@ -53,7 +53,7 @@ pub(super) fn new_tables(golden: &mut Golden) {
         keys::topic_of_counter(&golden.bytes("key-linked", &keys::linked_counter(TopicId(7)))),
         Some(TopicId(7))
     );
-    golden.bytes("key-children", &keys::children(hash));
+    golden.bytes("key-children", &keys::parent_row(hash));
     golden.bytes("key-concurrency", &keys::concurrency_key(hash));
     golden.bytes("key-queue", &keys::concurrency_queue(hash, position()));
     golden.bytes("key-follow-up", &keys::follow_up(0x0102));
@@ -73,7 +73,7 @@ pub(super) fn new_tables(golden: &mut Golden) {
         namespace: namespace(),
         name,
         limit: 5,
-        limit_generation: 4_098,
+        limit_set_by_generation: 4_098,
         holders,
         queue_length: 9,
         queue_head: head,
@@ -104,7 +104,7 @@ pub(super) fn old_tables(golden: &mut Golden) {
         final_child_counts: Some(COUNTS),
         concurrency: concurrency(),
         queue_due_ms: 5_000,
-        limit_generation: 4_098,
+        limit_set_by_generation: 4_098,
         relinked_generation: 0,
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });

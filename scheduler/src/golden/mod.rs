@@ -77,9 +77,9 @@ fn receipt(outcome: u32) -> StoredReceipt {
     StoredReceipt {
         log_index: 99,
         generation: position().generation.number(),
-        due: 5_000,
+        due_ms: 5_000,
         fired_index: 98,
-        fired_time: 5_001,
+        fired_ms: 5_001,
         outcome,
         decided_ms: 6_000,
         executor: "e-1".into(),
@@ -196,7 +196,7 @@ fn values_of_every_table(golden: &mut Golden) {
         recent_requests: vec![remembered],
         requests_evicted_before_ms: 17,
         latest_replacement: None,
-        was_restarted: false,
+        is_id_reused: false,
     };
     let stages = [
         (Stage::Live, Class::Low),
@@ -365,7 +365,7 @@ fn control(golden: &mut Golden) {
         fingerprint: 8,
         created: at(1_000),
         visible_until: at(9_000),
-        extras: IdExtras { final_receipt: Some(receipt(6)), was_restarted: true, ..IdExtras::default() },
+        extras: IdExtras { final_receipt: Some(receipt(6)), is_id_reused: true, ..IdExtras::default() },
     };
     golden.value("id-restarted-and-aborted", record, IdRecord::encode, |kept| IdRecord::decode(&kept).unwrap());
 }
@@ -481,7 +481,7 @@ fn deletions(golden: &mut Golden) {
     lowered.former_lease_durations.record_change(60_000, 30_000, Timestamp::from_millis(5_000));
     golden.value("topic-with-former-lease", lowered, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.value("topic-deleted", topic, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
-    golden.bytes("key-deleted-version", &keys::deleted_topic_version());
+    golden.bytes("key-deleted-version", &keys::highest_deleted_topic_version());
     let decode = |kept: Bytes| decode_deleted_version(&kept).unwrap();
     golden.value("deleted-version", 5, |version| encode_deleted_version(*version), decode);
     golden.bytes("key-erased", &keys::erasure(5));

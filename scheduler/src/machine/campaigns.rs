@@ -141,7 +141,7 @@ impl CampaignChanges {
         from: Option<CampaignCount>,
         to: Option<CampaignCount>,
     ) {
-        cache.record_campaigns(topic);
+        cache.mark_may_have_campaigns(topic);
         self.push(topic, name, from, to);
     }
 

@@ -90,7 +90,7 @@ impl RunBuilder {
         let RunBuilder { mut run, groups_before, .. } = self;
         if run.groups.len() > groups_before {
             partition.overlay.put(&keys::run(lane, due, scheduling_index, partition.log_index), run.encode());
-            partition.cache.record_run(lane);
+            partition.cache.mark_may_have_runs(lane);
         }
         for RunGroup { places, ids, .. } in run.groups.drain(groups_before..) {
             for (place, id) in places.into_iter().zip(ids) {

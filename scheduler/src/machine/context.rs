@@ -13,7 +13,7 @@
 use crate::reply::Reply;
 
 use super::campaigns::CampaignChanges;
-use super::idempotency::RequestWindow;
+use super::idempotency::DeduplicationWindow;
 use super::links::{FollowUpQueue, Linker};
 use super::{CommandError, PartitionWriter};
 
@@ -22,17 +22,17 @@ pub(crate) struct ApplyContext<'s, 'o> {
     pub(super) partition: &'s mut PartitionWriter<'s, 'o>,
     pub(super) follow_ups: FollowUpQueue,
     pub(super) campaign_changes: CampaignChanges,
-    pub(super) request_window: RequestWindow,
+    pub(super) deduplication_window: DeduplicationWindow,
 }
 
 impl<'s, 'o> ApplyContext<'s, 'o> {
     pub fn new(partition: &'s mut PartitionWriter<'s, 'o>) -> Self {
-        let request_window = RequestWindow { now: partition.now, feature_level: partition.feature_level };
+        let deduplication_window = DeduplicationWindow { now: partition.now, feature_level: partition.feature_level };
         ApplyContext {
             partition,
             follow_ups: FollowUpQueue::default(),
             campaign_changes: CampaignChanges::default(),
-            request_window,
+            deduplication_window,
         }
     }
 

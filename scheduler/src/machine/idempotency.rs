@@ -107,14 +107,14 @@ pub fn remembers_request(
 }
 
 /// Recognises and records request ids in an id row, as of one entry.
-pub(super) struct RequestWindow {
+pub(super) struct DeduplicationWindow {
     /// The time of the entry.
     pub now: Timestamp,
     /// The feature level in force.
     pub feature_level: u32,
 }
 
-impl RequestWindow {
+impl DeduplicationWindow {
     /// Rejects a request id that is malformed, or so old that its reply may have been forgotten.
     pub(super) fn validate(&self, request_id: &[u8]) -> Result<(), CommandError> {
         match uuid_time(request_id) {
@@ -214,7 +214,7 @@ impl ApplyContext<'_, '_> {
             other => return Err(CommandError::Halt(format!("{other:?} is not a reply about one trigger"))),
         };
         let mut record = IdRecord::load(self.partition.overlay, hash)?.ok_or_else(|| corrupt("id"))?;
-        self.request_window.remember(&mut record.extras, request_id, kind, receipt);
+        self.deduplication_window.remember(&mut record.extras, request_id, kind, receipt);
         if let Some(newest) = record.extras.recent_requests.last_mut() {
             newest.fingerprint = fingerprint;
             newest.trigger_existed = trigger_existed;

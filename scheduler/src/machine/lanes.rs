@@ -116,6 +116,6 @@ pub(super) fn record_release(
     if !lane.class().is_retry() {
         let fired = FiringEntry { time: partition.now, index: partition.log_index };
         partition.overlay.put(&keys::release(lane, new_mark), encode_release(old_mark, fired));
-        partition.cache.record_release(lane);
+        partition.cache.mark_may_have_releases(lane);
     }
 }

@@ -38,7 +38,7 @@ use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, is_next_release, max_supported_level};
+use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, max_supported_level, simulates_next_release};
 
 use context::ApplyContext;
 use domain::{Domain, DomainContext, DomainError, NoDomain};
@@ -269,7 +269,7 @@ impl<D: Domain> Machine<D> {
         if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::may_have_happened(&*overlay)? {
             overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
-        if is_next_release() {
+        if simulates_next_release() {
             apply_test_level(self.feature_level(), index, overlay);
         }
         Ok(())

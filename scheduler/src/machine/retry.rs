@@ -11,11 +11,11 @@ const THROTTLE_STEPS_MAX: u32 = 6;
 
 /// Returns a trigger's retry policy, with unset fields taken from its topic. The topic's maximum never shortens the
 /// trigger's own initial backoff.
-pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, level: u32) -> RetryPolicy {
+pub fn effective_policy(trigger: Option<&RetryPolicy>, topic: &RetryPolicy, feature_level: u32) -> RetryPolicy {
     let Some(own) = trigger else { return *topic };
     let inherit_u64 = |own: u64, topic: u64| if own == 0 { topic } else { own };
     let inherit_u32 = |own: u32, topic: u32| if own == 0 { topic } else { own };
-    let inherited_max_floor_ms = if level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
+    let inherited_max_floor_ms = if feature_level >= LEVEL_0_5 { own.initial_backoff_ms } else { 0 };
     RetryPolicy {
         max_attempts: inherit_u32(own.max_attempts, topic.max_attempts),
         initial_backoff_ms: inherit_u64(own.initial_backoff_ms, topic.initial_backoff_ms),

@@ -42,7 +42,7 @@ pub(crate) struct Savepoint {
     overlay: overlay::Savepoint,
     /// The result of `Topics::savepoint`.
     topics: usize,
-    effects: usize,
+    effect_count: usize,
     next_place: usize,
 }
 
@@ -109,7 +109,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         Savepoint {
             overlay: self.overlay.savepoint(),
             topics: self.topics.savepoint(),
-            effects: self.effects.len(),
+            effect_count: self.effects.len(),
             next_place: self.next_place,
         }
     }
@@ -117,7 +117,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     pub(super) fn rollback(&mut self, savepoint: Savepoint) {
         self.overlay.rollback(savepoint.overlay);
         self.topics.rollback(savepoint.topics);
-        self.effects.truncate(savepoint.effects);
+        self.effects.truncate(savepoint.effect_count);
         self.next_place = savepoint.next_place;
     }
 

@@ -11,10 +11,10 @@ use crate::store::{Read, StoreError, break_if, scan_table, try_scan};
 use crate::time::Timestamp;
 
 use super::dispatch::{completed_in_runs, first_positions};
-use super::{lane as lane_marks, meta};
+use super::{lane_marks, meta};
 
 /// Number of rows read in one batch.
-const ROWS_AT_ONCE: usize = 4_096;
+const ROWS_PER_BATCH: usize = 4_096;
 
 /// The number of rows of a lane that are due in one minute.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,10 +181,10 @@ fn count_fired_unfinished(store: &dyn Read, lane: LaneId, floor: Position, up_to
     let mut count = 0;
     let mut from = floor;
     while from <= up_to {
-        let rows = first_positions(store, lane, from, up_to.next(), ROWS_AT_ONCE)?;
+        let rows = first_positions(store, lane, from, up_to.next(), ROWS_PER_BATCH)?;
         count += completed_in_runs(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
         match rows.last() {
-            Some(last) if rows.len() == ROWS_AT_ONCE => from = last.next(),
+            Some(last) if rows.len() == ROWS_PER_BATCH => from = last.next(),
             _ => break,
         }
     }

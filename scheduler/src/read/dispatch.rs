@@ -19,7 +19,7 @@ use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::{Read, StoreError, break_if, try_scan};
 use crate::time::{Delay, SCHEDULING_HORIZON, Timestamp};
 
-use super::{lane as lane_marks, meta, sparse, topics};
+use super::{lane_marks, meta, sparse, topics};
 
 /// A fired trigger that has not ended.
 #[derive(Clone, Debug, PartialEq)]
@@ -103,7 +103,7 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), Store
         max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
         expired_leases: progress.map_or(0, |progress| progress.expired_leases),
         snoozes: progress.map_or(0, |progress| progress.snoozes),
-        fired: progress.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_fired),
+        fired: progress.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
         skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,
@@ -158,7 +158,7 @@ pub(super) fn decode_due_row(
     let (due, fired, failed_attempts) = match &trigger.progress {
         Some(progress) => (
             Timestamp::from_millis(progress.first_due_ms),
-            trigger_state::first_fired(progress),
+            trigger_state::first_firing_entry(progress),
             progress.failed_attempts,
         ),
         None => (position.due, fire_records.firing_of(store, position)?, 0),

@@ -7,7 +7,7 @@ use crate::state::trigger_state::FireRecordReader;
 use crate::store::{Read, StoreError};
 
 use super::dispatch::{DueRow, completed_in_runs, decode_due_row};
-use super::{lane as lane_marks, meta, sparse};
+use super::{lane_marks, meta, sparse};
 
 /// Maximum number of rows in memory at a time.
 const ROWS_MAX: usize = 1_024;

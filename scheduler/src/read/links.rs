@@ -81,7 +81,7 @@ fn waits_for(
 }
 
 fn read_parent(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
-    links::get(store, &keys::children(IdHash::of(namespace, id)))
+    links::get(store, &keys::parent_row(IdHash::of(namespace, id)))
 }
 
 fn read_concurrency_key(

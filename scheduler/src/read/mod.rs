@@ -68,7 +68,7 @@ pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreErr
     let Some(value) = store.get(&keys::topic(topic))? else { return Ok(None) };
     let mut topic = Topic::decode(topic, &value)?;
     for class in Class::ALL {
-        topic.lane_marks[class as usize] = lane(store, topic.lane(class))?;
+        topic.lane_marks[class as usize] = lane_marks(store, topic.lane(class))?;
     }
     Ok(Some(topic))
 }
@@ -87,15 +87,15 @@ pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Optio
 /// with this name, while another partition still has it and would ignore a lower version.
 pub fn next_topic_version(store: &dyn Read, stored: Option<&Topic>) -> Result<u64, StoreError> {
     let version = match stored.map_or(0, |topic| topic.version) {
-        0 => deleted_topic_version(store)?,
+        0 => highest_deleted_topic_version(store)?,
         version => version,
     };
     Ok(version.saturating_add(1))
 }
 
 /// Returns the highest version of any deleted topic, or 0.
-pub(crate) fn deleted_topic_version(store: &dyn Read) -> Result<u64, StoreError> {
-    store.get(&keys::deleted_topic_version())?.map_or(Ok(0), |value| decode_deleted_version(&value))
+pub(crate) fn highest_deleted_topic_version(store: &dyn Read) -> Result<u64, StoreError> {
+    store.get(&keys::highest_deleted_topic_version())?.map_or(Ok(0), |value| decode_deleted_version(&value))
 }
 
 /// Returns whether a topic has no waiting triggers and no ended triggers that are still retained.
@@ -120,7 +120,7 @@ pub fn is_topic_empty(store: &dyn Read, id: TopicId, now: Timestamp) -> Result<b
 }
 
 /// Returns the marks of a lane, or the initial marks if none are stored.
-pub fn lane(store: &dyn Read, lane: LaneId) -> Result<LaneMarks, StoreError> {
+pub fn lane_marks(store: &dyn Read, lane: LaneId) -> Result<LaneMarks, StoreError> {
     store.get(&keys::lane(lane))?.map_or_else(|| Ok(LaneMarks::default()), |value| LaneMarks::decode(&value))
 }
 
@@ -131,10 +131,10 @@ pub(crate) fn has_key_between(store: &dyn Read, from: &[u8], to: &[u8]) -> Resul
 
 /// Hashes all rows except those that a compaction may drop. The result is equal on all replicas at the same index.
 pub fn digest(store: &dyn Read) -> Result<[u8; 32], StoreError> {
-    let marks = retention::read_marks(store)?;
+    let retention_marks = retention::read_marks(store)?;
     let mut hasher = Sha256::new();
     store.scan(&[], &[0xff; 8], &mut |key, value| {
-        if !marks.may_drop_row(key, value) {
+        if !retention_marks.may_drop_row(key, value) {
             for part in [key, value] {
                 hasher.update((part.len() as u64).to_be_bytes());
                 hasher.update(part);

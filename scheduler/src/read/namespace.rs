@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use crate::keys;
-use crate::record::{EVERY_NAMESPACE, Namespace, pauses_with_namespace};
+use crate::record::{EVERY_NAMESPACE, Namespace, namespace_pause_applies_to};
 use crate::store::{Read, StoreError};
 
 /// Returns the namespaces that have stored settings, sorted by name.
@@ -27,7 +27,7 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
 /// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`, which stands for all
 /// namespaces.
 pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
-    if pauses_with_namespace(topic) {
+    if namespace_pause_applies_to(topic) {
         for name in [name, EVERY_NAMESPACE] {
             let settings = namespace(store, name)?;
             if settings.pause.is_some() {

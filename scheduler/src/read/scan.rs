@@ -81,7 +81,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
         [] => Some(Position::MIN),
         [label] if label.key == PARENT_LABEL => get(store, &query.namespace, &label.value)?.map(|parent| {
             let links = parent.content.and_then(|content| content.links);
-            let first = links.map_or(parent.former_first_generation, |links| links.first_generation);
+            let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
             Position { due: parent.created, generation: Generation::from_number(first) }
         }),
         // An ended trigger has lost its labels.
@@ -227,7 +227,8 @@ impl<'a> LaneScan<'a> {
         let mut rows_read = 0;
         let (from, to) = self.unfinished_range();
         if self.unfinished_count > 0 && from < to {
-            let (trigger_rows, end) = self.read_keyed(store, &keys::trigger(lane, from), &keys::trigger(lane, to))?;
+            let (trigger_rows, end) =
+                self.read_rows_by_position(store, &keys::trigger(lane, from), &keys::trigger(lane, to))?;
             // The row of a trigger that was completed in a run remains until the floor passes it.
             let fired_positions = trigger_rows
                 .iter()
@@ -245,7 +246,8 @@ impl<'a> LaneScan<'a> {
         if let Some((from, to)) = self.ended_range() {
             // A history row at the position of a run's trigger means that its id was scheduled again. The history row
             // must replace the run's item, so it is read last.
-            let (history_rows, end) = self.read_keyed(store, &keys::history(lane, from), &keys::history(lane, to))?;
+            let (history_rows, end) =
+                self.read_rows_by_position(store, &keys::history(lane, from), &keys::history(lane, to))?;
             sources.extend(history_rows.into_iter().map(|(position, value)| (position, TriggerSource::History(value))));
             table_ends.extend(end);
         }
@@ -265,7 +267,7 @@ impl<'a> LaneScan<'a> {
 
     /// Reads a chunk of a table that is keyed by lane and position. Also returns the last position if there are more.
     #[expect(clippy::type_complexity, reason = "rows, and their end")]
-    fn read_keyed(
+    fn read_rows_by_position(
         &self,
         store: &dyn Read,
         from: &[u8],
@@ -296,7 +298,7 @@ impl<'a> LaneScan<'a> {
         sources: &mut BTreeMap<Position, TriggerSource>,
     ) -> Result<Option<Position>, StoreError> {
         let mut count = 0;
-        let mut last_origin = None;
+        let mut last_due_and_entry = None;
         let mut end = None;
         try_scan(
             store,
@@ -304,11 +306,11 @@ impl<'a> LaneScan<'a> {
             &keys::first_run_key_for(self.lane, to),
             |key, value| {
                 let (due, scheduling_index, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
-                if count >= self.chunk_size && last_origin != Some((due, scheduling_index)) {
-                    end = last_origin;
+                if count >= self.chunk_size && last_due_and_entry != Some((due, scheduling_index)) {
+                    end = last_due_and_entry;
                     return Ok(ControlFlow::Break(()));
                 }
-                last_origin = Some((due, scheduling_index));
+                last_due_and_entry = Some((due, scheduling_index));
                 let run = Rc::new(Run::decode(value)?);
                 for position in positions_in_run(due, scheduling_index, &run).filter(|position| *position >= self.from)
                 {

@@ -12,7 +12,7 @@ use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
 use super::links::{self, Obstacles};
-use super::{lane, meta, topic};
+use super::{lane_marks, meta, topic};
 
 /// A trigger as a reader sees it.
 #[derive(Clone, Debug, PartialEq)]
@@ -53,7 +53,7 @@ pub struct TriggerView {
     /// The parent of a child that has ended. Otherwise empty.
     pub former_parent: String,
     /// The first generation of a parent that has ended. Otherwise 0.
-    pub former_first_generation: u64,
+    pub ended_parent_first_generation: u64,
     /// Set if it is in the blocked lane.
     pub blocked_by: Option<Obstacles>,
     /// Set for a parent that has not ended.
@@ -89,7 +89,7 @@ impl TriggerView {
             output: history.output,
             last_error: history.error,
             former_parent: history.parent,
-            former_first_generation: history.first_generation,
+            ended_parent_first_generation: history.first_generation,
             ..self
         }
     }
@@ -109,8 +109,11 @@ pub fn get_at(
     current_time: Timestamp,
 ) -> Result<Option<TriggerView>, StoreError> {
     let Some(record) = IdRecord::load(store, IdHash::of(namespace, id))? else { return Ok(None) };
-    let partition =
-        PartitionState { watermark: meta(store)?.watermark(), lane_marks: lane(store, record.lane)?, cache: None };
+    let partition = PartitionState {
+        watermark: meta(store)?.watermark(),
+        lane_marks: lane_marks(store, record.lane)?,
+        cache: None,
+    };
     let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
     if state.has_ended()
         && current_time > partition.watermark
@@ -229,7 +232,7 @@ pub(super) fn assemble_view(
         receipt,
         output: Bytes::new(),
         former_parent: String::new(),
-        former_first_generation: 0,
+        ended_parent_first_generation: 0,
         blocked_by: None,
         child_counts: None,
         blocks_others: false,

@@ -34,7 +34,7 @@ pub fn oldest_unclosed_parents(
     max: usize,
 ) -> Result<Vec<(String, Timestamp)>, StoreError> {
     let mut oldest = BTreeSet::new();
-    scan_table(store, keys::CHILDREN, |_, value| {
+    scan_table(store, keys::PARENT_ROW, |_, value| {
         let parent: Parent = links::decode(value)?;
         if parent.namespace == namespace && !parent.counts.closed {
             oldest.insert((parent.first_generation, parent.id));

@@ -68,7 +68,7 @@ pub struct IdExtras {
     pub latest_replacement: Option<Box<PastRequest>>,
     /// A trigger was started after an earlier one with this id had ended. Since feature level 3.
     #[prost(bool, tag = "7")]
-    pub was_restarted: bool,
+    pub is_id_reused: bool,
 }
 
 /// The first version of a trigger.

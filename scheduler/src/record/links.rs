@@ -53,7 +53,7 @@ pub struct TriggerLinks {
     pub queue_due_ms: u64,
     /// The generation whose request set the limit of its key.
     #[prost(uint64, tag = "11")]
-    pub limit_generation: u64,
+    pub limit_set_by_generation: u64,
     /// The generation that last *relinked* the trigger: looked up its parent and dependencies again. 0 if none did.
     /// Since feature level 5.
     #[prost(uint64, tag = "12")]
@@ -172,7 +172,7 @@ pub struct ConcurrencyKey {
     pub limit: u32,
     /// The generation whose request set the limit.
     #[prost(uint64, tag = "4")]
-    pub limit_generation: u64,
+    pub limit_set_by_generation: u64,
     /// The triggers that have a slot, by queue position. After the limit was lowered, they may exceed it, but only if
     /// all have fired.
     #[prost(message, repeated, tag = "5")]

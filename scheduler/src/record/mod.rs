@@ -24,7 +24,7 @@ pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{
     decode_erasure_time, decode_fire_record, decode_release, encode_erasure_time, encode_fire_record, encode_release,
 };
-pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, pauses_with_namespace};
+pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, namespace_pause_applies_to};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
@@ -45,15 +45,15 @@ use crate::store::StoreError;
 const FORMAT: u8 = 1;
 
 /// Returns the error for an unreadable row. It halts the replica.
-pub(crate) fn corrupt(row: &'static str) -> StoreError {
-    StoreError(format!("{row} row cannot be read: damaged, or of a format this build does not know"))
+pub(crate) fn corrupt(row_kind: &'static str) -> StoreError {
+    StoreError(format!("{row_kind} row cannot be read: damaged, or of a format this build does not know"))
 }
 
 /// Checks and strips the format byte.
-fn strip_format<'a>(row: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
+fn strip_format<'a>(row_kind: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
     match value {
         [FORMAT, rest @ ..] => Ok(rest),
-        _ => Err(corrupt(row)),
+        _ => Err(corrupt(row_kind)),
     }
 }
 

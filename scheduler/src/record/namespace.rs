@@ -44,6 +44,6 @@ impl Namespace {
 }
 
 /// Returns whether a pause of its namespace applies to this topic. Internal topics and alerts are exempt.
-pub fn pauses_with_namespace(topic: &str) -> bool {
+pub fn namespace_pause_applies_to(topic: &str) -> bool {
     !topic.starts_with("bosingak.") && topic != ALERT_TOPIC
 }

@@ -18,13 +18,13 @@ pub struct StoredReceipt {
     pub generation: u64,
     /// The due time of that generation, in milliseconds.
     #[prost(uint64, tag = "3")]
-    pub due: u64,
+    pub due_ms: u64,
     /// The index of the entry that fired it, or 0 if it did not fire.
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
     /// Time of that entry, in milliseconds.
     #[prost(uint64, tag = "5")]
-    pub fired_time: u64,
+    pub fired_ms: u64,
     /// Number of the [`Outcome`].
     #[prost(uint32, tag = "6")]
     pub outcome: u32,
@@ -74,9 +74,9 @@ impl From<&Receipt> for StoredReceipt {
         StoredReceipt {
             log_index: receipt.log_index,
             generation: receipt.generation.number(),
-            due: receipt.due.as_millis(),
+            due_ms: receipt.due.as_millis(),
             fired_index: receipt.fired.map_or(0, |fired| fired.index),
-            fired_time: receipt.fired.map_or(0, |fired| fired.time.as_millis()),
+            fired_ms: receipt.fired.map_or(0, |fired| fired.time.as_millis()),
             outcome: outcome_number(receipt.outcome),
             decided_ms: receipt.decided_at.as_millis(),
             executor: receipt.executor.clone(),
@@ -91,9 +91,9 @@ impl StoredReceipt {
         Ok(Receipt {
             log_index: self.log_index,
             generation: Generation::from_number(self.generation),
-            due: Timestamp::from_millis(self.due),
+            due: Timestamp::from_millis(self.due_ms),
             fired: (self.fired_index > 0)
-                .then_some(FiringEntry { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }),
+                .then_some(FiringEntry { time: Timestamp::from_millis(self.fired_ms), index: self.fired_index }),
             outcome: outcome_from_number(self.outcome).ok_or_else(|| corrupt("receipt"))?,
             decided_at: Timestamp::from_millis(self.decided_ms),
             executor: self.executor.clone(),

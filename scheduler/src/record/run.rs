@@ -112,7 +112,7 @@ impl RunGroup {
     }
 
     /// Returns the entry that fired them.
-    pub fn fired(&self) -> FiringEntry {
+    pub fn firing_entry(&self) -> FiringEntry {
         FiringEntry { time: Timestamp::from_millis(self.fired_time), index: self.fired_index }
     }
 

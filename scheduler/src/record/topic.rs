@@ -125,7 +125,7 @@ impl Topic {
     }
 
     /// If this is true, its triggers fire only up to the released marks of their lanes.
-    pub fn is_held_back(&self) -> bool {
+    pub fn is_paused_or_rate_limited(&self) -> bool {
         self.is_paused() || self.settings.rate_milli_per_second > 0
     }
 

@@ -13,7 +13,7 @@ pub(super) struct Claim {
     /// The amount that it may use for new deliveries.
     pub granted: u32,
     /// The amount that no other partition may use. After a decrease, it exceeds `granted` until running work has ended.
-    pub owned: u32,
+    pub reserved: u32,
     /// The amount that its running and waiting work could use.
     pub wanted: u32,
     /// Since when it has wanted a share while owning none.
@@ -31,19 +31,19 @@ pub(super) struct Claim {
 pub(super) fn divide(total: u32, claims: &[Claim], has_starved_too_long: bool) -> Vec<u32> {
     let mut targets = fair_shares(total, claims);
     distribute_spare(total, claims, &mut targets);
-    let mut free = remaining(total, claims.iter().map(|claim| claim.owned));
+    let mut free = remaining(total, claims.iter().map(|claim| claim.reserved));
     let starved_count = claims.iter().filter(|claim| claim.starved_since.is_some()).count();
     let is_scarce = claims.iter().filter(|claim| claim.wanted > 0).count() > total as usize;
     if starved_count > free as usize && (is_scarce || has_starved_too_long) {
         // It is unknown whose work will end first, so every holder that must yield gives up one unit.
         for (target, claim) in targets.iter_mut().zip(claims) {
-            if claim.owned > 0 && claim.must_yield {
-                *target = (*target).min(claim.owned - 1);
+            if claim.reserved > 0 && claim.must_yield {
+                *target = (*target).min(claim.reserved - 1);
             }
         }
     }
     // After a limit was lowered, running jobs may exceed it. Then no partition may reuse even its own slots.
-    let is_exceeded = claims.iter().map(|claim| u64::from(claim.owned)).sum::<u64>() > u64::from(total);
+    let is_exceeded = claims.iter().map(|claim| u64::from(claim.reserved)).sum::<u64>() > u64::from(total);
     let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
     // Starved partitions get the free amount first, then those that want more, the smallest grants first.
     for index in indexes_sorted_by(claims, |_, claim| {
@@ -51,8 +51,8 @@ pub(super) fn divide(total: u32, claims: &[Claim], has_starved_too_long: bool) -
     }) {
         let claim = &claims[index];
         if !claim.is_grant_frozen {
-            grants[index] = targets[index].min(if is_exceeded { claim.granted } else { claim.owned + free });
-            free -= grants[index].saturating_sub(claim.owned);
+            grants[index] = targets[index].min(if is_exceeded { claim.granted } else { claim.reserved + free });
+            free -= grants[index].saturating_sub(claim.reserved);
         }
     }
     grants
@@ -101,7 +101,7 @@ fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
         spare -= kept_surplus;
     }
     // Whatever is still left is spread evenly, the smallest targets first.
-    let order = indexes_sorted_by(claims, |index, claim| (targets[index], Reverse(claim.owned)));
+    let order = indexes_sorted_by(claims, |index, claim| (targets[index], Reverse(claim.reserved)));
     for (rank, index) in (0..).zip(order) {
         targets[index] += spare / count + u32::from(rank < spare % count);
     }
@@ -125,11 +125,11 @@ fn indexes_sorted_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K)
 mod tests {
     use super::*;
 
-    /// Returns claims from their granted, owned and wanted amounts. Later ones have been starved for longer.
+    /// Returns claims from their granted, reserved and wanted amounts. Later ones have been starved for longer.
     fn claims<const N: usize>(amounts: [(u32, u32, u32); N]) -> Vec<Claim> {
-        let claim = |(index, (granted, owned, wanted)): (usize, (u32, u32, u32))| {
-            let starved_since = (owned == 0 && wanted > 0).then(|| Uptime::from_millis((N - index) as u64));
-            Claim { granted, owned, wanted, starved_since, ..Claim::default() }
+        let claim = |(index, (granted, reserved, wanted)): (usize, (u32, u32, u32))| {
+            let starved_since = (reserved == 0 && wanted > 0).then(|| Uptime::from_millis((N - index) as u64));
+            Claim { granted, reserved, wanted, starved_since, ..Claim::default() }
         };
         amounts.into_iter().enumerate().map(claim).collect()
     }

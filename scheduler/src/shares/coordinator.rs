@@ -194,16 +194,16 @@ impl PartitionView {
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
         // Owned is what no other partition may use: the amount that the partition reports as `reserved`, or a larger
         // grant that it has not confirmed yet.
-        let owned = part.reserved.max(granted);
+        let reserved = part.reserved.max(granted);
         let held_for = now.since(self.share_received_at);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
         let could_deliver = limit == RATE || self.starved_since[RATE].is_none();
         let is_unused = is_awaited && could_deliver && held_for >= STARVATION_MAX;
         Claim {
             granted,
-            owned,
+            reserved,
             wanted,
-            starved_since: self.starved_since[limit].filter(|_| owned == 0),
+            starved_since: self.starved_since[limit].filter(|_| reserved == 0),
             must_yield: self.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= YIELD_AFTER)),
             is_grant_frozen: self.unconfirmed.is_some(),
         }

@@ -4,14 +4,15 @@
 //! parts move to where the work is. For each limit, a partition has three amounts:
 //!
 //! - **granted**: what it may use for new deliveries;
-//! - **owned**: what no other partition may use. After a decrease, it exceeds the grant until running work has ended;
-//! - **wanted**: what its running and waiting work could use. A partition that wants some and owns none is **starved**.
+//! - **reserved**: what no other partition may use. After a decrease, it exceeds the grant until running work has
+//!   ended;
+//! - **wanted**: what its running and waiting work could use. A partition that wants some and has none is **starved**.
 //!
 //! A concurrency limit is counted in **slots**, one for each delivery. Here two of four slots move:
 //!
 //! ```text
 //!                                  lender           borrower
-//!                                  granted  owned   granted  owned
+//!                                  granted reserved granted reserved
 //! the borrower reports work           4       4        0       0
 //! the lender commits a decrease       2       4        0       0
 //! two of its jobs end                 2       2        0       0

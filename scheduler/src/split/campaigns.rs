@@ -40,11 +40,11 @@ impl CampaignDivider {
             let parent_counts = Campaign::from_value(value)?;
             let mut parts = self.0.remove(key).unwrap_or_default();
             parts.retain(|_, part| part.waiting + part.dead > 0);
-            let last_child =
+            let last_ending_child =
                 parts.iter().max_by_key(|(_, part)| (part.dead > 0, part.last_due)).map(|(child, _)| *child);
-            let Some(last_child) = last_child else { return split.put(FIRST_CHILD, key, value) };
+            let Some(last_ending_child) = last_ending_child else { return split.put(FIRST_CHILD, key, value) };
             parts.into_iter().try_for_each(|(child, CampaignPart { waiting, dead, .. })| {
-                let ended_counts = if child == last_child {
+                let ended_counts = if child == last_ending_child {
                     parent_counts
                 } else {
                     Campaign { created_ms: parent_counts.created_ms, ..Campaign::default() }

@@ -16,7 +16,7 @@ use super::{RowOwner, Split};
 
 impl Split<'_> {
     pub(super) fn divide_parent_triggers(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::CHILDREN, |row: Parent| (row.namespace, row.id))
+        self.divide_by_id(keys::PARENT_ROW, |row: Parent| (row.namespace, row.id))
     }
 
     pub(super) fn divide_concurrency_keys(&mut self) -> Result<(), StoreError> {

@@ -150,7 +150,7 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::HISTORY => TableRule::History,
         keys::EXPIRY => TableRule::Expiries,
         keys::ID => TableRule::Ids,
-        keys::CHILDREN => TableRule::ParentTriggers,
+        keys::PARENT_ROW => TableRule::ParentTriggers,
         keys::CONCURRENCY_KEY => TableRule::ConcurrencyKeys,
         keys::CONCURRENCY_QUEUE => TableRule::ConcurrencyQueues,
         keys::FOLLOW_UP => TableRule::FollowUps,

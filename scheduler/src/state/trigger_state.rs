@@ -130,7 +130,7 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
         log_index: completing_index,
         generation: position.generation,
         due: position.due,
-        fired: Some(group.fired()),
+        fired: Some(group.firing_entry()),
         outcome: Outcome::Completed,
         decided_at: run.decided_at,
         executor: group.executor(item).to_owned(),
@@ -221,7 +221,7 @@ pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptProgr
         log_index: progress.log_index,
         generation: position.generation,
         due: Timestamp::from_millis(progress.first_due_ms),
-        fired: Some(first_fired(progress)),
+        fired: Some(first_firing_entry(progress)),
         outcome,
         decided_at: Timestamp::from_millis(progress.decided_ms),
         executor: progress.executor.clone(),
@@ -231,7 +231,7 @@ pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptProgr
 }
 
 /// Returns the entry that first fired a trigger in a retry or dead lane.
-pub(crate) fn first_fired(progress: &AttemptProgress) -> FiringEntry {
+pub(crate) fn first_firing_entry(progress: &AttemptProgress) -> FiringEntry {
     FiringEntry { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
 }
 

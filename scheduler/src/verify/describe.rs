@@ -72,7 +72,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
             None => "counter of triggers with links with a malformed key".to_owned(),
         },
-        Some(&keys::CHILDREN) => format!("counts of the parent with the hash {}", hex(&key[1..])),
+        Some(&keys::PARENT_ROW) => format!("counts of the parent with the hash {}", hex(&key[1..])),
         Some(&keys::CONCURRENCY_KEY) => format!("concurrency key with the hash {}", hex(&key[1..])),
         Some(&keys::CONCURRENCY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
         Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),

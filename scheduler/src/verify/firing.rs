@@ -51,7 +51,7 @@ impl Verifier<'_> {
         Ok(())
     }
 
-    pub(super) fn check_releases(&mut self) -> Result<(), StoreError> {
+    pub(super) fn check_release_records(&mut self) -> Result<(), StoreError> {
         let applied_index = self.meta.applied_index;
         let watermark = self.watermark();
         self.for_each_row(keys::RELEASE, |verifier, key, value| {

@@ -124,14 +124,14 @@ impl Verifier<'_> {
             }
         }
         if links.waits_for_children() {
-            let counts_row: Option<Parent> = self.get_link_row(&keys::children(IdHash::of(&namespace, id)))?;
+            let counts_row: Option<Parent> = self.get_link_row(&keys::parent_row(IdHash::of(&namespace, id)))?;
             if counts_row.is_none_or(|counts_row| counts_row.first_generation != links.first_generation) {
                 self.report(key, "waits for children, but their counts are missing", describe::STAYS_BLOCKED);
             }
         }
         if !links.parent.is_empty() {
             let hash = IdHash::of(&namespace, &links.parent);
-            let parent: Option<Parent> = self.get_link_row(&keys::children(hash))?;
+            let parent: Option<Parent> = self.get_link_row(&keys::parent_row(hash))?;
             if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
                 let (pending, failed) = self.link_facts.child_counts.entry(hash.0).or_default();
                 *(if lane.class() == Class::Dead && !parent.wait_for_dead_letters { failed } else { pending }) += 1;
@@ -162,7 +162,7 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_parents(&mut self) -> Result<(), StoreError> {
-        self.for_each_row(keys::CHILDREN, |verifier, key, value| {
+        self.for_each_row(keys::PARENT_ROW, |verifier, key, value| {
             let Some(Parent { namespace, id, first_generation, counts, .. }) = verifier.decode_link_row(key, value)
             else {
                 return Ok(());
@@ -171,7 +171,7 @@ impl Verifier<'_> {
             let waits = |trigger: LinkedTrigger| {
                 trigger.links.first_generation == first_generation && trigger.links.waits_for_children()
             };
-            if key != keys::children(hash) || !verifier.find_linked(&namespace, &id)?.is_some_and(waits) {
+            if key != keys::parent_row(hash) || !verifier.find_linked(&namespace, &id)?.is_some_and(waits) {
                 verifier.report(
                     key,
                     format!("belongs to {id:?}, which does not wait for children"),

@@ -106,7 +106,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
     verifier.check_namespaces()?;
     verifier.check_lanes()?;
     verifier.check_fire_records()?;
-    verifier.check_releases()?;
+    verifier.check_release_records()?;
     verifier.check_follow_ups()?;
     verifier.check_triggers()?;
     verifier.check_parents()?;

@@ -72,7 +72,7 @@ impl Verifier<'_> {
         let mut highest_version = 0;
         self.for_each_row(keys::DELETED_TOPIC_VERSION, |verifier, key, value| {
             match decode_deleted_version(value) {
-                Ok(version) if key == keys::deleted_topic_version() => highest_version = version,
+                Ok(version) if key == keys::highest_deleted_topic_version() => highest_version = version,
                 Ok(_) => verifier.report(key, "has a key longer than one byte", describe::ROW_UNREACHABLE),
                 Err(error) => verifier.report_unreadable(key, error),
             }
@@ -191,11 +191,12 @@ impl Verifier<'_> {
             self.report(&key, message, describe::REPLICA_DIVERGES);
         }
 
-        let is_paused_or_rate_limited = class.is_deliverable() && topic.is_held_back();
+        let is_paused_or_rate_limited = class.is_deliverable() && topic.is_paused_or_rate_limited();
         // Feature level 4 added lanes. If the topic was paused or rate-limited before that level, such a lane gets its
         // released mark only with its first row.
-        let is_unused =
-            || crate::read::unfinished_and_completed_counts(self.store, lane).is_ok_and(|(live, _)| live == 0);
+        let is_unused = || {
+            crate::read::unfinished_and_completed_counts(self.store, lane).is_ok_and(|(unfinished, _)| unfinished == 0)
+        };
         if is_paused_or_rate_limited != released.is_some()
             && !(is_paused_or_rate_limited && class.needs_level_0_4() && is_unused())
         {

@@ -276,13 +276,13 @@ impl Forecast {
     /// Adds a partition's part. `topic_name` returns the names of that partition's topics.
     ///
     /// Panics if the part has gaps or a different grid.
-    pub fn add(&mut self, part: &PartitionForecast, name: impl Fn(TopicId) -> String) {
+    pub fn add(&mut self, part: &PartitionForecast, topic_name: impl Fn(TopicId) -> String) {
         assert!(part.gaps.is_empty(), "{} gaps of a forecast were not counted", part.gaps.len());
         assert!(part.grid == self.grid, "a part on {:?} for a forecast on {:?}", part.grid, self.grid);
         self.as_of = Some(self.as_of.map_or(part.as_of, |oldest| oldest.min(part.as_of)));
         for (cell, topics) in &part.cells {
             for (topic, count) in topics.iter().filter(|(_, count)| **count > 0) {
-                *self.cells.entry(*cell).or_default().entry(name(*topic)).or_insert(0) += *count as u64;
+                *self.cells.entry(*cell).or_default().entry(topic_name(*topic)).or_insert(0) += *count as u64;
             }
         }
         self.after_last_cell += part.after_last_cell.values().map(|count| (*count).max(0) as u64).sum::<u64>();

@@ -347,9 +347,9 @@ impl Wheel {
                 if range.from >= to {
                     break;
                 }
-                let in_flight = self.active_splits.iter().find(|active| active.split.covers(range));
+                let covering_split = self.active_splits.iter().find(|active| active.split.covers(range));
                 for (lane, count) in slot.iter() {
-                    visit(in_flight.map_or(range, |active| active.split), lane, count);
+                    visit(covering_split.map_or(range, |active| active.split), lane, count);
                 }
                 from = number + 1;
             }
@@ -368,9 +368,9 @@ impl Wheel {
             if due.as_millis() >= self.finer_window_end(level) {
                 return level;
             }
-            let in_flight =
+            let is_splitting_slot =
                 |active: &ActiveSplit| active.split.level == level && active.split.from <= due && due < active.split.to;
-            if self.active_splits.iter().any(in_flight) {
+            if self.active_splits.iter().any(is_splitting_slot) {
                 return level.finer();
             }
             if self.levels[level as usize].get(level.slot_number_at(due)).is_some() {

@@ -34,7 +34,7 @@ fn undelivered_work_is_withheld_until_the_log_has_decided() {
     w.wait(100);
     assert!(w.settle().is_empty());
     assert!(is_never_delivered(&w));
-    assert_eq!((w.status().held, w.revoked.len()), (0, 0));
+    assert_eq!((w.status().dispatched, w.revoked.len()), (0, 0));
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     let [minute] = &minutes(&mut w)[..] else { panic!("one minute") };
     assert_eq!((minute.completed, minute.failed, minute.timed_attempts, minute.saturated_attempts), (2, 2, 4, 0));
     assert_eq!(
-        (minute.run_ms, minute.first_ms, minute.last_ms, minute.busy_seconds),
+        (minute.run_ms, minute.first_dispatch_ms, minute.last_outcome_ms, minute.busy_second_bits),
         (10_000, 3_000, 5_500, 0b111_000)
     );
     let [error] = &minute.errors[..] else { panic!("one group: {minute:?}") };

@@ -370,7 +370,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
     while !delivered.is_empty() {
         let status = w.status();
         let lane = &status.lanes[0];
-        assert!(lane.ready <= 4_096 && status.held <= 8_000, "{} ready, {} held", lane.ready, status.held);
+        assert!(lane.ready <= 4_096 && status.dispatched <= 8_000, "{} ready, {} held", lane.ready, status.dispatched);
         for &session in &sessions {
             let delivered = of(&delivered, session);
             done += delivered.len();
@@ -384,7 +384,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
         w.apply();
         w.poll();
     }
-    assert_eq!((done, w.store.completed.len(), w.status().held), (1_000_000, 1_000_000, 0));
+    assert_eq!((done, w.store.completed.len(), w.status().dispatched), (1_000_000, 1_000_000, 0));
     assert!(w.store.reads.get() < 5_000, "{} reads", w.store.reads.get());
     let floor = w.store.marks[&LaneId::new(topic, Class::Normal)].floor;
     assert!(floor.generation.log_index() > 980_000, "the floor follows, now at {floor:?}");

@@ -4,7 +4,7 @@ use super::store::REFUSED;
 use super::world::*;
 use bytes::Bytes;
 use scheduler::command::{Kind, TopicSettings};
-use scheduler::dispatcher::{Origin, SessionId, Verdict, WorkResult};
+use scheduler::dispatcher::{Origin, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp, Uptime};
 
@@ -50,7 +50,7 @@ fn hello_adopts_leases_so_running_work_is_not_redelivered() {
     w.complete(a, &working[..6]);
     let done = w.settle();
     assert_eq!(ids(&done), ["n-12", "n-13", "n-14", "n-15", "n-16", "n-17"]);
-    assert!(w.results.iter().all(|(_, r)| r.verdict == Verdict::Accepted), "{:?}", w.results);
+    assert!(w.results.iter().all(|(_, r)| r.verdict == OutcomeVerdict::Accepted), "{:?}", w.results);
     assert_eq!(w.store.completed.len(), 6);
 }
 
@@ -187,7 +187,7 @@ fn durations_follow_the_monotonic_clock() {
     w.wait(100);
     w.now = stands_at;
     w.settle();
-    assert_eq!((w.results.pop().unwrap().1.verdict, w.store.completed.len()), (Verdict::Accepted, 1));
+    assert_eq!((w.results.pop().unwrap().1.verdict, w.store.completed.len()), (OutcomeVerdict::Accepted, 1));
     w.new_term();
     let a = w.open("a", "shop", &["send"], 1);
     assert!(w.settle().is_empty());
@@ -221,7 +221,7 @@ fn a_report_of_no_effect_counts_only_from_the_lease_holder() {
         assert_eq!(w.proposals.len(), usize::from(adopted));
         assert_eq!(
             w.results.last().map(|(_, result)| result.verdict.clone()),
-            (!adopted).then_some(Verdict::Superseded)
+            (!adopted).then_some(OutcomeVerdict::Superseded)
         );
     }
 }
@@ -244,17 +244,17 @@ fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
         w.report(a, &first, late);
         assert_eq!(w.poll().len(), 0);
         assert_eq!(w.proposals, []);
-        assert_eq!(w.results.pop().unwrap().1.verdict, Verdict::Superseded);
+        assert_eq!(w.results.pop().unwrap().1.verdict, OutcomeVerdict::Superseded);
     }
     // A late success counts, because the work is done.
     w.report(a, &first, success());
     w.settle();
     let (_, result) = w.results.pop().unwrap();
-    assert_eq!((result.verdict, w.store.completed.len()), (Verdict::Accepted, 1));
+    assert_eq!((result.verdict, w.store.completed.len()), (OutcomeVerdict::Accepted, 1));
     w.report(a, &second, success());
     w.settle();
-    assert_eq!(w.results.pop().unwrap().1.verdict, Verdict::AlreadyDecided);
-    assert_eq!(w.status().held, 0);
+    assert_eq!(w.results.pop().unwrap().1.verdict, OutcomeVerdict::AlreadyDecided);
+    assert_eq!(w.status().dispatched, 0);
 }
 
 /// Fails if `merge` proposes while a run of the lane is in flight. Every poll would then create a run.
@@ -286,7 +286,7 @@ fn successes_are_merged_while_a_run_is_undecided() {
     assert_eq!(w.results.len(), 100);
     for (to, result) in &w.results {
         let receipt = result.receipt.as_ref().unwrap();
-        assert_eq!((*to, &result.verdict, &*receipt.executor), (Origin::Session(a), &Verdict::Accepted, "by-1"));
+        assert_eq!((*to, &result.verdict, &*receipt.executor), (Origin::Session(a), &OutcomeVerdict::Accepted, "by-1"));
         assert_eq!(receipt.token.unwrap().counter, result.sequence);
     }
 }
@@ -349,7 +349,7 @@ fn a_failed_proposal_is_retried_after_a_delay() {
     w.wait(100);
     w.settle();
     assert_eq!(w.results.len(), 2);
-    assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
+    assert!(w.results.iter().all(|(_, result)| result.verdict == OutcomeVerdict::Accepted));
 }
 
 /// Fails if `extend` ignores the token. The old delivery would then keep the new one alive.
@@ -415,7 +415,7 @@ fn polls_dispatch_work_that_is_reported_by_calls() {
     w.d.report_outcomes(w.now(), Origin::Call(9), &"a".into(), outcomes);
     w.settle();
     let to: Vec<_> = w.results.iter().map(|(to, result)| (*to, result.verdict.clone())).collect();
-    assert_eq!(to, vec![(Origin::Call(9), Verdict::Accepted); 4]);
+    assert_eq!(to, vec![(Origin::Call(9), OutcomeVerdict::Accepted); 4]);
 }
 
 /// Reports about unknown triggers, or those of another namespace, change nothing and cause no panic. Fails if
@@ -433,8 +433,8 @@ fn made_up_reports_are_answered_by_the_log() {
     tenant.lease.namespace = "other".into();
     w.d.report_outcomes(w.now(), Origin::Session(a), &"a".into(), vec![other, tenant]);
     w.settle();
-    assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::NotFound), "{:?}", w.results);
-    assert_eq!((w.results.len(), w.status().held, w.store.completed.len()), (2, 1, 0));
+    assert!(w.results.iter().all(|(_, result)| result.verdict == OutcomeVerdict::NotFound), "{:?}", w.results);
+    assert_eq!((w.results.len(), w.status().dispatched, w.store.completed.len()), (2, 1, 0));
     w.d.grant_credit(w.now(), SessionId(99), 5);
     w.d.close_session(SessionId(99));
     w.d.drain_session(SessionId(99));
@@ -451,12 +451,12 @@ fn a_success_whose_business_command_is_rejected_stays_with_its_executor() {
     w.wait(10_000);
     w.report(a, &delivered, WorkResult::success(Bytes::from_static(REFUSED)));
     assert!(w.settle().is_empty());
-    assert!(matches!(w.results.pop().unwrap().1.verdict, Verdict::Refused(_)));
+    assert!(matches!(w.results.pop().unwrap().1.verdict, OutcomeVerdict::Refused(_)));
     let session = w.status().sessions.remove(0);
     assert_eq!((session.in_flight, w.d.next_wake()), (1, Some(Uptime::from_millis(42_000))));
     w.report(a, &delivered, WorkResult::Fail { error: "no such order".into() });
     w.settle();
-    assert_eq!((w.results.pop().unwrap().1.verdict, w.store.dead.len()), (Verdict::Accepted, 1));
+    assert_eq!((w.results.pop().unwrap().1.verdict, w.store.dead.len()), (OutcomeVerdict::Accepted, 1));
     assert_eq!(w.status().sessions.remove(0).in_flight, 0);
 }
 
@@ -494,7 +494,7 @@ fn work_without_a_session_is_counted_as_unattended() {
     poll.is_poll = true;
     let polls = w.open_with(poll).session;
     let polled = of(&w.settle(), polls);
-    let of_now = |w: &World| (w.status().held, w.status().disconnected_work.count, w.status().polled_work.count);
+    let of_now = |w: &World| (w.status().dispatched, w.status().disconnected_work.count, w.status().polled_work.count);
     assert_eq!((polled.len(), of_now(&w)), (2, (4, 0, 0)));
     w.d.close_session(goes);
     w.d.close_session(polls);

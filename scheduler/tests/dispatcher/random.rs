@@ -230,7 +230,7 @@ impl Run {
             bound => bound as usize + self.w.status().undecided_outcomes + self.adopted.len(),
         };
         let lanes = self.w.status().lanes.into_iter().filter(|lane| &*lane.topic == "narrow");
-        let held: usize = lanes.map(|lane| lane.held).sum();
+        let held: usize = lanes.map(|lane| lane.dispatched).sum();
         assert!(!narrow || held <= bound, "{held} of narrow");
     }
 
@@ -392,7 +392,7 @@ impl Run {
         ended.sort_unstable();
         assert!(ended.iter().eq(&self.scheduled), "each ends once");
         let status = self.w.status();
-        assert_eq!((status.undecided_outcomes, status.held, status.ready_bytes), (0, 0, 0));
+        assert_eq!((status.undecided_outcomes, status.dispatched, status.ready_bytes), (0, 0, 0));
         self.w.wait(1);
         self.w.advance(self.w.now.as_millis());
         self.w.d.raise_floors();

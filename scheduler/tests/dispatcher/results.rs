@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scheduler::command::Kind;
-use scheduler::dispatcher::{Delivery, HeldLease, Hello, Verdict, WorkProgress, WorkResult};
+use scheduler::dispatcher::{Delivery, HeldLease, Hello, OutcomeVerdict, WorkProgress, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
@@ -36,7 +36,7 @@ fn only_successes_without_an_output_are_merged() {
     };
     assert_eq!((&single.output[..], run.due_deltas.len()), (&b"42"[..], 2));
     w.settle();
-    assert_eq!(w.results.iter().filter(|(_, result)| result.verdict == Verdict::Accepted).count(), 3);
+    assert_eq!(w.results.iter().filter(|(_, result)| result.verdict == OutcomeVerdict::Accepted).count(), 3);
 }
 
 #[test]

@@ -337,7 +337,14 @@ impl RowSource for Store {
             let (lane, position) = self.find(&report).filter(|&(lane, position)| position <= self.fired_to(lane))?;
             let live = &self.rows[&(lane, position)];
             let (shard, attempt) = (live.shard, live.attempt + 1);
-            Some(RowLocation { lane, position, shard, attempt, ended_token: None, fired: self.fired(lane, position) })
+            Some(RowLocation {
+                lane,
+                position,
+                shard,
+                attempt,
+                last_ended_lease_token: None,
+                fired: self.fired(lane, position),
+            })
         };
         Ok(held.iter().map(one).collect())
     }

@@ -1,6 +1,6 @@
 //! Work that never started goes back without using an attempt.
 
-use scheduler::dispatcher::{Config, Delivery, Hello, SessionId, Verdict, WorkResult};
+use scheduler::dispatcher::{Config, Delivery, Hello, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::{Class, LaneId};
 use scheduler::record::AttemptProgress;
 
@@ -24,7 +24,7 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
     let first = of(&w.poll(), session);
     w.report(session, &first[1..], release());
     assert!(w.poll().is_empty() && w.proposals.is_empty(), "a release needs no log entry");
-    assert!(w.results.iter().all(|(_, result)| result.verdict == Verdict::Accepted));
+    assert!(w.results.iter().all(|(_, result)| result.verdict == OutcomeVerdict::Accepted));
     w.complete(session, &first[..1]);
     w.d.grant_credit(w.now(), session, 2);
     let again = w.poll();
@@ -35,7 +35,7 @@ fn released_work_keeps_its_attempt_and_its_place_in_the_shard() {
     w.results.clear();
     w.report(session, &first[1..2], release());
     assert!(w.poll().is_empty(), "a repeated release does not end the newer lease");
-    assert_eq!(w.results[0].1.verdict, Verdict::Superseded);
+    assert_eq!(w.results[0].1.verdict, OutcomeVerdict::Superseded);
 }
 
 /// Returns the ids of the deliveries whose handlers must check whether the work is done.
@@ -223,6 +223,9 @@ fn nothing_was_done_counts_only_from_the_previous_term_or_this_one() {
         w.d.grant_credit(w.now(), session, 1);
         w.wait(500);
         assert_eq!(ids(&w.settle()), [if is_believed { "b" } else { "a" }]);
-        assert_eq!(w.results[0].1.verdict, if is_believed { Verdict::Accepted } else { Verdict::Superseded });
+        assert_eq!(
+            w.results[0].1.verdict,
+            if is_believed { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded }
+        );
     }
 }

@@ -15,7 +15,8 @@ fn fired() -> (World, Generation) {
 }
 
 fn withdraw(w: &mut World, generation: Generation, business: &'static [u8]) -> bool {
-    let withdrawal = Withdrawal { namespace: "shop".into(), id: "a".into(), generation, business: business.into() };
+    let withdrawal =
+        Withdrawal { namespace: "shop".into(), id: "a".into(), generation, business_command: business.into() };
     w.d.withdraw(withdrawal, &w.store).unwrap()
 }
 
@@ -25,11 +26,11 @@ fn undelivered_work_is_withheld_until_the_log_has_completed_it() {
     assert!(withdraw(&mut w, generation, b"nothing"));
     w.open("e", "shop", &["pay"], 4);
     assert!(w.poll().is_empty());
-    assert!(Withdrawal::is_proposal(&w.proposals[0].1));
+    assert!(Withdrawal::is_withdrawal_command(&w.proposals[0].1));
     w.refuse();
     w.wait(100);
     assert!(w.settle().is_empty());
-    assert_eq!((w.status().held, &w.store.completed), (0, &vec![generation]));
+    assert_eq!((w.status().dispatched, &w.store.completed), (0, &vec![generation]));
 }
 
 #[test]

@@ -214,7 +214,9 @@ impl World {
                 Action::Propose { ticket, command } => self.proposals.push((ticket, command)),
                 Action::Results { to, results } => self.results.extend(results.into_iter().map(|result| (to, result))),
                 Action::Revoke { session, lease } => self.revoked.push((session, lease)),
-                Action::Assigned { session, topic, owned, .. } => self.assigned.push((session, topic, owned)),
+                Action::Assigned { session, topic, owned_shards: owned, .. } => {
+                    self.assigned.push((session, topic, owned))
+                }
             }
         }
         (delivered, more)

@@ -8,7 +8,9 @@ use node::error::Error;
 pub(crate) const ATTEMPTS_MAX: usize = 4;
 
 /// Calls `attempt` until it does not fail with a collision. Its argument is the number of the attempt, from 1.
-pub(crate) async fn retry<T, F: Future<Output = Result<T, Error>>>(attempt: impl Fn(usize) -> F) -> Result<T, Error> {
+pub(crate) async fn retry_with_new_secret<T, F: Future<Output = Result<T, Error>>>(
+    attempt: impl Fn(usize) -> F,
+) -> Result<T, Error> {
     let mut attempt_number = 1;
     loop {
         match attempt(attempt_number).await {

@@ -121,7 +121,7 @@ impl Commerce {
             // Merges the second row of each prepared gift into the gift's row, after it was sent.
             tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
             // Adds older gifts to the indexes.
-            tasks.push(gift::complete_index(partition.clone()).boxed());
+            tasks.push(gift::backfill_older_gifts(partition.clone()).boxed());
             tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }
         tasks
@@ -173,7 +173,7 @@ impl Commerce {
             .router(gift::http::watch, &api.with_handler(&self.gifts))
             .merge(routes::WATCH_ORDER.router(sale::http::watch_order, &sales))
             .merge(routes::WATCH_PLACE.router(sale::http::watch_place, &sales))
-            .merge(routes::PLACE_SOCKET.router(sale::http::watch_place_over_websocket, &sales))
+            .merge(routes::WATCH_PLACE_SOCKET.router(sale::http::watch_place_over_websocket, &sales))
     }
 
     /// Returns the routes of the web pages.
@@ -185,7 +185,7 @@ impl Commerce {
     }
 
     /// Returns the access to users and their sessions that authentication needs.
-    pub fn customers(&self) -> Arc<dyn CommerceLookups> {
+    pub fn authentication_lookups(&self) -> Arc<dyn CommerceLookups> {
         Arc::new(self.users.clone())
     }
 

@@ -103,11 +103,11 @@ impl Cx {
     async fn send(&self, path: &str, message: Bytes, is_audited: bool) -> Result<Bytes, Error> {
         let gateway = &self.console.gateway;
         let caller = self.caller()?;
-        let served = gateway.authorize(path, caller, &message)?;
+        let handler = gateway.authorize(path, caller, &message)?;
         let call = Call::with_timeout(gateway.node.config().call_timeout);
         let answer = match is_audited && !self.is_already_audited {
-            true => gateway.answer(served, caller, self.client_ip, message, call).boxed(),
-            false => gateway.answer_unaudited(served, caller, message, call).boxed(),
+            true => gateway.answer(handler, caller, self.client_ip, message, call).boxed(),
+            false => gateway.answer_unaudited(handler, caller, message, call).boxed(),
         };
         with_deadline(call, answer).await
     }
@@ -120,9 +120,9 @@ impl Cx {
         let role = caller.role().map_or("", |role| role.name());
         let cache_key = cache::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
-            let served = gateway.authorize(path, &caller, &message)?;
+            let handler = gateway.authorize(path, &caller, &message)?;
             let call = Call::with_timeout(PANEL_TIMEOUT);
-            with_deadline(call, gateway.answer_unaudited(served, &caller, message, call)).await
+            with_deadline(call, gateway.answer_unaudited(handler, &caller, message, call)).await
         };
         self.console.panel_responses.get_or_start(cache_key, work.boxed()).await
     }

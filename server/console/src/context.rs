@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::tz::TimeZone;
 use node::Node;
 use node::error::Error;
@@ -179,7 +179,7 @@ impl Cx {
     }
 
     /// Returns a page that refreshes itself from its own URL.
-    pub fn live_page(&self, page: Page) -> Reply {
+    pub fn auto_refreshing_page(&self, page: Page) -> Reply {
         // The parameters of a POST may be personal, and must not get into a URL.
         let is_static = self.is_post || self.form_error.is_some();
         Page { refresh_url: if is_static { String::new() } else { self.current_url() }, ..page }.into()
@@ -192,6 +192,6 @@ impl Cx {
 
     /// Returns a count, which stands out with `tone` unless it is zero.
     pub fn count_cell(&self, count: u64, tone: Tone) -> Cell {
-        Cell::Number(if count == 0 { Tone::Muted } else { tone }, grouped(count))
+        Cell::Number(if count == 0 { Tone::Muted } else { tone }, format_with_commas(count))
     }
 }

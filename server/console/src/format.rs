@@ -2,7 +2,7 @@
 
 use std::borrow::Borrow;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::{Timestamp, Zoned};
 
 use crate::context::Cx;
@@ -103,7 +103,7 @@ impl Cx {
     /// Formats a count with its unit. The English unit must have a regular plural.
     pub fn format_count(&self, count: u64, korean: &str, english: &str) -> String {
         let plural = if count == 1 { "" } else { "s" };
-        let count = grouped(count);
+        let count = format_with_commas(count);
         tr!(self, "{count}{korean}", "{count} {english}{plural}")
     }
 
@@ -112,7 +112,7 @@ impl Cx {
     }
 
     pub fn format_won(&self, amount: u64) -> String {
-        let amount = grouped(amount);
+        let amount = format_with_commas(amount);
         tr!(self, "{amount}원", "{amount} won")
     }
 }

@@ -1,7 +1,7 @@
 //! The frame around every screen: navigation, person, cluster time and pauses.
 
 use askama::Template;
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::security::api_keys::Role;
 use proto::v1::{ListNamespacesRequest, ListTopicsRequest, Namespace, Topic, TopicCounts};
 
@@ -114,7 +114,8 @@ fn tab_count(cx: &Cx, tab: Tab, topics: &[Topic]) -> Option<(String, Tone, Strin
     };
     // `unconfirmed` lists the partitions that did not answer.
     let is_complete = topics.iter().all(|topic| topic.unconfirmed.is_empty());
-    (count > 0 && is_complete).then(|| (grouped(count), tone, format!("{name}: {}", grouped(count))))
+    (count > 0 && is_complete)
+        .then(|| (format_with_commas(count), tone, format!("{name}: {}", format_with_commas(count))))
 }
 
 /// Returns a notice with the pauses of all namespaces that the person sees, and of this namespace's topics.

@@ -118,8 +118,8 @@ impl<'a> RequestHandler<'a> {
         RequestHandler { head, cx, sign_ins, session_secret: session, response_cookies: cookies }
     }
 
-    async fn answer(&mut self, name: &str, body: Body) -> Response {
-        match self.prepare_and_authorize(name, body).await {
+    async fn answer(&mut self, screen_name: &str, body: Body) -> Response {
+        match self.prepare_and_authorize(screen_name, body).await {
             Err(error) => self.error_page(layout::load_frame(&self.cx).await, &error),
             Ok(Some(url)) => self.redirect(&url),
             Ok(None) if self.cx.is_post => self.handle_post().await,
@@ -128,7 +128,7 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Completes the context and checks the request. Returns a URL if the browser must go elsewhere.
-    async fn prepare_and_authorize(&mut self, name: &str, body: Body) -> Result<Option<String>, Error> {
+    async fn prepare_and_authorize(&mut self, screen_name: &str, body: Body) -> Result<Option<String>, Error> {
         let head = self.head;
         let cx = &mut self.cx;
         // Without a keys file, there is no sign-in, and the console serves only the local machine.
@@ -143,27 +143,28 @@ impl<'a> RequestHandler<'a> {
         let preferences_result = self.read_preferences();
         let cx = &mut self.cx;
         let home = cx.home_screen();
-        if name.is_empty() || name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
+        if screen_name.is_empty() || screen_name == "sign-in" && cx.signed_in_caller.is_some() && !cx.is_post {
             return Ok(Some(cx.url(home, &[])));
         }
         // If the screen is not found, the error page uses the navigation of the home screen.
         cx.screen = home;
-        cx.screen = access::find_screen(name)
-            .filter(|_| !cx.is_screen_disabled(name))
+        cx.screen = access::find_screen(screen_name)
+            .filter(|_| !cx.is_screen_disabled(screen_name))
             .ok_or_else(|| failure::no_such_error("page"))?
             .0;
-        if cx.signed_in_caller.is_none() && name != "sign-in" {
-            let next = head.uri.query().map_or_else(|| name.to_owned(), |query| format!("{name}?{query}"));
+        if cx.signed_in_caller.is_none() && screen_name != "sign-in" {
+            let next =
+                head.uri.query().map_or_else(|| screen_name.to_owned(), |query| format!("{screen_name}?{query}"));
             // A GET continues at `next` after the sign-in. A POST is lost, and `form` makes the sign-in page report
             // that.
-            let param = match name {
+            let param = match screen_name {
                 _ if !cx.is_post => ("next", next.as_str()),
                 "sign-out" => ("next", ""),
                 _ => ("form", "rejected"),
             };
             return Ok(Some(cx.url("sign-in", &[param])));
         }
-        if cx.signed_in_caller.is_some() && !cx.may_open(name) {
+        if cx.signed_in_caller.is_some() && !cx.may_open(screen_name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
             return Err(Error::Forbidden { why });
         }

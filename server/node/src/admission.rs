@@ -44,7 +44,7 @@ impl<'a> TriggerIntake<'a> {
     }
 
     /// Returns true if the call certainly needs no encryption and no checks.
-    pub fn can_be_skipped(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
+    pub fn needs_no_encryption_or_checks(node: &Node, partition: &Replica, namespace: &str, topic: &str) -> bool {
         partition.is_leader_ready()
             && partition.published_state().namespaces().settings(namespace).is_none()
             // `None` would mean that only other nodes know whether a business has reserved the topic.

@@ -133,11 +133,11 @@ impl Call {
     /// counts it in the metrics.
     pub fn forwarded_request<T>(&self, message: T) -> Request<T> {
         crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
-        self.uncounted_forwarded_request(message)
+        self.forwarded_request_without_metric(message)
     }
 
     /// Like [`forwarded_request`](Self::forwarded_request), for a call that has been counted.
-    pub(crate) fn uncounted_forwarded_request<T>(&self, message: T) -> Request<T> {
+    pub(crate) fn forwarded_request_without_metric<T>(&self, message: T) -> Request<T> {
         let mut request = forward::mark_as_forwarded(message);
         request.set_timeout(self.time_left());
         if self.is_deferrable {

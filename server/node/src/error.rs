@@ -194,7 +194,7 @@ pub enum ExceededQuota {
     },
     /// Too many triggers would be pending if the calls in flight all succeed.
     #[error("{used} of {limit} triggers are pending or being scheduled")]
-    Undecided {
+    PendingOrInFlight {
         /// `pending_max`.
         limit: u64,
         used: u64,

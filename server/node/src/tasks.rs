@@ -115,7 +115,7 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 async fn keep_store_files_reserved(node: Node) {
     loop {
         sleep_until_aligned_tick(RESERVE_STORE_FILES_EVERY).await;
-        node.ports().reserve_store_files(node.raft().store_files_max()).await;
+        node.ports().reserve_descriptors_for_stores(node.raft().store_files_max()).await;
     }
 }
 

@@ -52,8 +52,8 @@ pub(crate) fn gift_view(view: &GiftView) -> Result {
     check_length("message", &view.message, 0, MESSAGE_CHARS_MAX)?;
     match &view.state {
         GiftState::Arrived { expires_at } => timestamp("state.expires_at", *expires_at).map(drop),
-        GiftState::Accepted { code: number, expires_at, .. } => {
-            voucher_code(number)?;
+        GiftState::Accepted { code: voucher, expires_at, .. } => {
+            voucher_code(voucher)?;
             timestamp("state.expires_at", *expires_at).map(drop)
         }
         GiftState::Used { at } | GiftState::Expired { at } => timestamp("state.at", *at).map(drop),
@@ -107,22 +107,22 @@ pub(crate) fn image_origin(url: &str) -> Result<&str> {
 /// Validates a voucher code, and returns it without spaces.
 pub(crate) fn voucher_code(code: &CodeView) -> Result<String> {
     const FIELD: &str = "state.code.text";
-    let number: String = code.text.chars().filter(|character| *character != ' ').collect();
-    if code.digits_only && !number.bytes().all(|byte| byte.is_ascii_digit()) {
+    let compact_code: String = code.text.chars().filter(|character| *character != ' ').collect();
+    if code.digits_only && !compact_code.bytes().all(|byte| byte.is_ascii_digit()) {
         return invalid(FIELD, "digits and spaces, since digits_only is set");
     }
     let is_code_byte = |byte: u8| byte.is_ascii_alphanumeric() || CHECKSUM_SYMBOLS.contains(&byte);
-    if !(CODE_CHARS_MIN..=CODE_CHARS_MAX).contains(&number.len()) || !number.bytes().all(is_code_byte) {
+    if !(CODE_CHARS_MIN..=CODE_CHARS_MAX).contains(&compact_code.len()) || !compact_code.bytes().all(is_code_byte) {
         return invalid(
             FIELD,
             format!("{CODE_CHARS_MIN} to {CODE_CHARS_MAX} ASCII letters, digits and *~$=, and spaces between"),
         );
     }
-    Ok(number)
+    Ok(compact_code)
 }
 
-pub(crate) fn encode_barcodes(number: &str, digits_only: bool) -> Result<barcodes::Barcodes> {
-    barcodes::Barcodes::draw(number, digits_only)
+pub(crate) fn encode_barcodes(compact_code: &str, digits_only: bool) -> Result<barcodes::Barcodes> {
+    barcodes::Barcodes::draw(compact_code, digits_only)
         .or_else(|why| invalid("state.code.text", format!("something that bar and QR codes can hold: {why}")))
 }
 

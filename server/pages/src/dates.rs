@@ -35,11 +35,11 @@ pub(crate) fn format_past_event(time: Timestamp, zone: &TimeZone, language: Lang
 /// means that the deadline is today.
 pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) -> i32 {
     let minute = expires_at.as_second().div_euclid(60) * 60;
-    let last = Timestamp::from_second(minute - 1).unwrap_or(expires_at);
+    let last_valid_second = Timestamp::from_second(minute - 1).unwrap_or(expires_at);
     let today = now.to_zoned(zone.clone()).date();
-    let last = last.to_zoned(zone.clone()).date();
+    let last_valid_day = last_valid_second.to_zoned(zone.clone()).date();
     // The difference between two valid dates cannot overflow.
-    today.until(last).map_or(0, |span| span.get_days())
+    today.until(last_valid_day).map_or(0, |span| span.get_days())
 }
 
 fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_deadline: bool) -> Vec<FormattedTime> {

@@ -4,7 +4,7 @@
 //! A `Frame` has the parts that all pages share. Its `"gift"`, `"form"` or `"over"` is the CSS class of the body.
 
 use askama::Template;
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
@@ -167,7 +167,7 @@ fn accepted_page(
         signature: with_sender_name(view, texts.message_from, texts.message_unnamed),
         notice: view.notice.map(|notice| notice_text(notice, texts)),
         product: &view.product,
-        price: view.product.price_won.map(|won| fill_placeholders(texts.won, &[("won", &grouped(won))])),
+        price: view.product.price_won.map(|won| fill_placeholders(texts.won, &[("won", &format_with_commas(won))])),
         message: view.message.trim(),
         symbols: check::encode_barcodes(&check::voucher_code(code)?, code.digits_only)?,
         code: code.text.trim(),

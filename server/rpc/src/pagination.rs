@@ -91,14 +91,14 @@ pub async fn list<L: PagedList>(
     list: L,
     only_partition: Option<u32>,
     call: Call,
-    size: u32,
-    token: &str,
+    page_size: u32,
+    page_token: &str,
 ) -> Result<(Vec<L::Item>, String), Error> {
     let mut violations = Violations::new();
-    let mut budget = PageBudget::new(violations.check_page_size("page_size", size));
-    let mut position = PageStart::parse_token(&mut violations, "page_token", token, node.partitions().len());
+    let mut budget = PageBudget::new(violations.check_page_size("page_size", page_size));
+    let mut position = PageStart::parse_token(&mut violations, "page_token", page_token, node.partitions().len());
     violations.finish(())?;
-    let mut remaining = match only_partition {
+    let mut remaining_partitions = match only_partition {
         Some(number) => {
             let partition = node.partition(number)?;
             partition.read_barrier().await?;
@@ -113,16 +113,16 @@ pub async fn list<L: PagedList>(
     let mut items = Vec::new();
     let mut skipped = 0;
     let mut queries_max = 1;
-    while !remaining.is_empty() {
+    while !remaining_partitions.is_empty() {
         // If a partition does not fill the page, ask several of those on other nodes at once.
-        let query_count = remaining
+        let query_count = remaining_partitions
             .iter()
             .take(queries_max)
             .take_while(|partition| partition.local_replica().is_none())
             .count()
             .max(1);
         let mut queries = Vec::new();
-        for partition in &remaining[..query_count] {
+        for partition in &remaining_partitions[..query_count] {
             let query = PagePartQuery {
                 list: list.clone(),
                 after: if partition.number() == position.partition { position.after.clone() } else { String::new() },
@@ -150,9 +150,9 @@ pub async fn list<L: PagedList>(
             skipped += part.skipped_rows;
             position = PageStart { partition: position.partition + 1, after: String::new() };
         }
-        remaining = &remaining[query_count..];
+        remaining_partitions = &remaining_partitions[query_count..];
         queries_max = (queries_max * 2).min(PARALLEL_QUERIES_MAX);
-        if !remaining.is_empty() && is_out_of_time() {
+        if !remaining_partitions.is_empty() && is_out_of_time() {
             return Ok((items, page_token_of(&position)));
         }
     }

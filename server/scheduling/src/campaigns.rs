@@ -21,7 +21,7 @@ use crate::topics::{TopicHandler, delivery};
 
 /// Lets the other nodes send the query of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<CampaignsQuery>();
+    node.queries().serve::<PartitionCampaignsQuery>();
 }
 
 impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
@@ -51,7 +51,8 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
             false => vec![message.topic],
         };
         let limit = size as u64 + 1;
-        let query = CampaignsQuery { namespace, topics, campaign_name: message.name, after_topic, after_name, limit };
+        let query =
+            PartitionCampaignsQuery { namespace, topics, campaign_name: message.name, after_topic, after_name, limit };
         Ok(merge_page(self.node.query_all_partitions(&query, call).await?, size))
     }
 }
@@ -113,7 +114,7 @@ fn add_counts(sum: &mut Campaign, part: &Campaign) {
 
 /// Asks a leader for its first campaigns after a topic and a name, and for the state of their topics.
 #[derive(prost::Message)]
-struct CampaignsQuery {
+struct PartitionCampaignsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     /// The topics to list, in the form of `KeyScope::topics`. Empty for all topics.
@@ -147,7 +148,7 @@ struct CampaignRow {
     counts: Campaign,
 }
 
-impl Query for CampaignsQuery {
+impl Query for PartitionCampaignsQuery {
     const NAME: &'static str = "campaigns.list";
     const LEADER_ONLY: bool = true;
     type Response = PartitionCampaigns;
@@ -156,26 +157,30 @@ impl Query for CampaignsQuery {
         let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
         let namespace = self.namespace.as_str();
         let scope = KeyScope { topics: self.topics.clone(), ..KeyScope::default() };
-        let has_topic = |topic: &str| scope.allows_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
+        let is_listed_topic = |topic: &str| scope.allows_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
         let topics_with_executor = delivery::topics_with_executor(&dispatch_state);
         let stored = replica.published_state().topics();
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);
-        let mut paused: BTreeMap<&str, bool> = stored.map(|topic| (topic.name.as_str(), topic.is_paused())).collect();
+        let mut is_paused_by_topic: BTreeMap<&str, bool> =
+            stored.map(|topic| (topic.name.as_str(), topic.is_paused())).collect();
         replica.read_local(|rows| {
             // A topic may have executors but no row in this partition. The pause of its namespace still applies.
             for (_, name) in topics_with_executor.iter().filter(|(served_namespace, _)| *served_namespace == namespace)
             {
-                *paused.entry(name).or_default() |= read::paused_namespace(rows, namespace, name)?.is_some();
+                *is_paused_by_topic.entry(name).or_default() |=
+                    read::paused_namespace(rows, namespace, name)?.is_some();
             }
-            let topics = paused.iter().filter(|(name, _)| has_topic(name)).map(|(name, paused)| v1::CampaignTopic {
-                name: (*name).into(),
-                paused: *paused,
-                has_executor: topics_with_executor.contains(&(namespace, *name)),
+            let topics = is_paused_by_topic.iter().filter(|(name, _)| is_listed_topic(name)).map(|(name, paused)| {
+                v1::CampaignTopic {
+                    name: (*name).into(),
+                    paused: *paused,
+                    has_executor: topics_with_executor.contains(&(namespace, *name)),
+                }
             });
             let after = (&*self.after_topic, &*self.after_name);
             let limit = self.limit as usize;
             let query =
-                CampaignQuery { namespace, includes_topic: &has_topic, name: &self.campaign_name, after, limit };
+                CampaignQuery { namespace, includes_topic: &is_listed_topic, name: &self.campaign_name, after, limit };
             let campaigns = read::campaigns(rows, &query)?.into_iter();
             let rows = campaigns.map(|((topic, name), counts)| CampaignRow { topic, name, counts });
             Ok(PartitionCampaigns { rows: rows.collect(), topics: topics.collect() })

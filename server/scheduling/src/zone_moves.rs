@@ -62,9 +62,9 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 
 async fn run_pass_with_retry(node: &Node, partition: &Partition) {
     // Without a replica the term is about to end.
-    let Some(partition) = &partition.local_replica() else { return std::future::pending().await };
-    let number = partition.number();
-    let mut pass = ZoneMovePass { node, partition, zones: node.time_zones(), moved: 0, unresolved: 0 };
+    let Some(replica) = &partition.local_replica() else { return std::future::pending().await };
+    let number = replica.number();
+    let mut pass = ZoneMovePass { node, replica, zones: node.time_zones(), moved: 0, unresolved: 0 };
     while let Err(error) = pass.move_all().await {
         tracing::debug!(partition = number, %error, "cannot move local times to the new zone data; retrying");
         tokio::time::sleep(RETRY_AFTER).await;
@@ -85,7 +85,7 @@ async fn run_pass_with_retry(node: &Node, partition: &Partition) {
 /// idempotent.
 struct ZoneMovePass<'a> {
     node: &'a Node,
-    partition: &'a Replica,
+    replica: &'a Replica,
     zones: &'a TimeZones,
     moved: u64,
     unresolved: u64,
@@ -93,26 +93,26 @@ struct ZoneMovePass<'a> {
 
 impl ZoneMovePass<'_> {
     async fn move_all(&mut self) -> Result<(), Error> {
-        self.partition.read_barrier().await?;
+        self.replica.read_barrier().await?;
         self.move_gifts().await?;
         // Moving a trigger may free its concurrency key and unblock another trigger. That one may enter a lane that the
         // scan has passed, so scan again until nothing moves.
-        let unresolved = self.unresolved;
+        let unresolved_before = self.unresolved;
         loop {
-            let moved = self.moved;
+            let moved_before = self.moved;
             self.move_triggers().await?;
-            if self.moved == moved {
+            if self.moved == moved_before {
                 break;
             }
             // The next scan counts the same unresolvable triggers again.
-            self.unresolved = unresolved;
+            self.unresolved = unresolved_before;
         }
         self.move_series().await
     }
 
     async fn move_series(&mut self) -> Result<(), Error> {
         let node = self.node;
-        let partition = self.partition;
+        let replica = self.replica;
         let mut cursor = None::<Vec<u8>>;
         // A series stores no version of the zone data, so only this check keeps older data from moving it back.
         if node::health::warnings::nodes_by_tzdb_version(node).keys().any(|other| is_newer(other, self.zones.version()))
@@ -120,13 +120,13 @@ impl ZoneMovePass<'_> {
             return Ok(());
         }
         loop {
-            let (page, next) = partition.read_local(|rows| {
+            let (page, next) = replica.read_local(|rows| {
                 stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
             })?;
             let mut moves = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 moves.push(async move {
-                    match crate::series::recalculate_next_date(node, partition, &namespace, &series.id).await {
+                    match crate::series::recalculate_next_date(node, replica, &namespace, &series.id).await {
                         // The series was deleted meanwhile, or this node does not know its zone, which its timer
                         // reports.
                         Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
@@ -146,14 +146,14 @@ impl ZoneMovePass<'_> {
     async fn move_triggers(&mut self) -> Result<(), Error> {
         let mut after = None;
         loop {
-            let (page, next) = self.partition.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS))?;
+            let (page, next) = self.replica.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS))?;
             let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
             for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED_PREFIX)) {
                 let LocalTimeTrigger { namespace, id, generation, resolved_due: resolved, local_time: local } = trigger;
-                if let Some((to, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
+                if let Some((new_due_ms, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
                     let expected_generation = generation.number();
-                    let when = Some(When::At(to));
+                    let when = Some(When::At(new_due_ms));
                     let local = Some(local);
                     let command = Reschedule {
                         namespace,
@@ -163,7 +163,7 @@ impl ZoneMovePass<'_> {
                         local_time: local,
                         ..Reschedule::default()
                     };
-                    moves.push(self.partition.proposer().propose(Kind::Reschedule(command))?.wait());
+                    moves.push(self.replica.proposer().propose(Kind::Reschedule(command))?.wait());
                 }
             }
             // A rejection means that the trigger has fired or was changed meanwhile.
@@ -178,18 +178,18 @@ impl ZoneMovePass<'_> {
     }
 
     async fn move_gifts(&mut self) -> Result<(), Error> {
-        let partition = self.partition;
+        let replica = self.replica;
         let mut cursor = None::<Vec<u8>>;
         loop {
             let (page, next) =
-                partition.read_local(|rows| gift::scan_local_time_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
+                replica.read_local(|rows| gift::scan_local_time_gifts(rows, cursor.as_deref(), PAGE_ROWS))?;
             let mut moves = Vec::new();
             for LocalTimeGift { namespace, id, send_at, send_at_local: local } in page {
-                if let Some((to, local)) = self.resolve_again(&namespace, &id, send_at, local) {
+                if let Some((new_send_at, local)) = self.resolve_again(&namespace, &id, send_at, local) {
                     let command =
-                        TimeZoneMove { gift_id: id, old_send_at: send_at, new_send_at: to, send_at_local: Some(local) };
+                        TimeZoneMove { gift_id: id, old_send_at: send_at, new_send_at, send_at_local: Some(local) };
                     moves.push(async move {
-                        match partition.commit_business_command::<TimeZoneMoves>(&namespace, command).await {
+                        match replica.commit_business_command::<TimeZoneMoves>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
                             response => response.map(|outcome| u64::from(outcome.answer)),
@@ -208,14 +208,20 @@ impl ZoneMovePass<'_> {
 
     /// Returns the new timestamp of a local time, if this node's zone data is newer than the data that resolved it, and
     /// gives another result.
-    fn resolve_again(&mut self, namespace: &str, id: &str, at: u64, local: LocalTime) -> Option<(u64, LocalTime)> {
+    fn resolve_again(
+        &mut self,
+        namespace: &str,
+        id: &str,
+        old_timestamp_ms: u64,
+        local: LocalTime,
+    ) -> Option<(u64, LocalTime)> {
         if !is_newer(self.zones.version(), &local.tzdb_version) {
             return None;
         }
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
             // Compare the versions again: a zone that is missing in the zone directory comes from the built-in data,
             // which may be older.
-            Ok(resolved) => (resolved.timestamp.as_millis() != at
+            Ok(resolved) => (resolved.timestamp.as_millis() != old_timestamp_ms
                 && is_newer(&resolved.tzdb_version, &local.tzdb_version))
             .then(|| (resolved.timestamp.as_millis(), LocalTime { tzdb_version: resolved.tzdb_version, ..local })),
             Err(error) => {

@@ -10,7 +10,7 @@ use node::partition::Partition;
 use raft::{CallError, ChangeError, Member};
 
 use super::AdminHandler;
-use super::cluster::change_error;
+use super::cluster::membership_change_error;
 
 impl AdminHandler {
     /// Rejects a node that cannot become a member. If it is one already, it gets the addresses in `member`.
@@ -108,7 +108,7 @@ impl AdminHandler {
                     "{reason}. Use those, or change listen.advertise_client and listen.advertise_peers on that node"
                 ),
             ),
-            error => change_error(0, error),
+            error => membership_change_error(0, error),
         })
     }
 }

@@ -18,7 +18,7 @@ use rpc::calls::AnyNodeHandler;
 use tonic::Status;
 
 use super::AdminHandler;
-use super::cluster::change_error;
+use super::cluster::membership_change_error;
 
 /// How long the undoing of a drain waits for its node, which has usually just been restarted.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,7 +46,7 @@ impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
             .raft_group()
             .transfer_leadership(target)
             .await
-            .map_err(|error| change_error(partition.number(), error))?;
+            .map_err(|error| membership_change_error(partition.number(), error))?;
         let leadership = partition.raft_group().leadership().borrow().clone();
         self.node
             .cluster()

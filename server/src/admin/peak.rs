@@ -35,7 +35,7 @@ pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHand
 
 /// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
 /// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
-pub(super) async fn find(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
+pub(super) async fn describe_if_any(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
     let threshold = node.config().peak_triggers_per_minute;
     let request = ForecastRequest {
         topic: String::new(),
@@ -69,8 +69,8 @@ impl Query for BacklogQuery {
             let mut backlog = 0;
             for topic in topics.iter().filter(|topic| !topic.is_paused() && !canary::is_canary_topic(topic)) {
                 for lane in Class::DELIVERABLE.map(|class| topic.lane(class)) {
-                    let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
-                    backlog += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
+                    let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
+                    backlog += unfinished.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
                 }
             }
             Ok(backlog)

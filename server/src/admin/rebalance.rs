@@ -25,7 +25,7 @@ use proto::admin::v1;
 use rpc::calls::{AnyNodeHandler, CallHandler, LeaderContext, LeaderHandler};
 use tokio::sync::Mutex;
 
-use super::cluster::{MEMBERSHIP_CHANGE_TIMEOUT, change_error, has_lost_data};
+use super::cluster::{MEMBERSHIP_CHANGE_TIMEOUT, has_lost_data, membership_change_error};
 use super::move_targets::MoveTargets;
 use super::{AdminHandler, peak};
 use crate::placement::planner::{self, Goal, Host};
@@ -193,7 +193,7 @@ impl AdminHandler {
         if plan.replaces_lost_node || plan.moves.is_empty() {
             return Ok(None);
         }
-        peak::find(&self.node, &self.replica_mover.forecast_handler, call).await
+        peak::describe_if_any(&self.node, &self.replica_mover.forecast_handler, call).await
     }
 
     async fn plan_rebalance(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<RebalancePlan, Error> {
@@ -233,7 +233,8 @@ impl AdminHandler {
         }
 
         let placement = (0..).zip(self.node.raft().fetch_placements().await);
-        let placement = placement.map(|(partition, result)| result.map_err(|error| change_error(partition, error)));
+        let placement =
+            placement.map(|(partition, result)| result.map_err(|error| membership_change_error(partition, error)));
         let placement: Vec<raft::Placement> = placement.collect::<Result<_, _>>()?;
         // With `false`, drained nodes count as unsuitable too.
         let unsuitable = MoveTargets::from_survey(&survey, false).unsuitable_nodes();
@@ -310,7 +311,7 @@ async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProg
         }
         Err(error) => {
             tracing::warn!(partition, from, to, %error, "cannot move a replica");
-            Err(change_error(partition, error))
+            Err(membership_change_error(partition, error))
         }
     }
 }

@@ -85,9 +85,9 @@ impl AdminHandler {
         }
         let unfired_before = self.unfired_count();
         let started_at = Instant::now();
-        let mut absent = AbsentExecutors::default();
+        let mut absent_executors = AbsentExecutors::default();
         loop {
-            let (now, next) = self.wait_until_idle(started_at, &mut absent).await;
+            let (now, next) = self.wait_until_idle(started_at, &mut absent_executors).await;
             if now >= target {
                 break;
             }
@@ -111,12 +111,12 @@ impl AdminHandler {
     async fn wait_until_idle(
         &self,
         started_at: Instant,
-        absent: &mut AbsentExecutors,
+        absent_executors: &mut AbsentExecutors,
     ) -> (Timestamp, Option<Timestamp>) {
         loop {
             let now = self.node.clock().wall_time();
             if let Some((states, next_share_move)) = self.partition_states().await
-                && let ClockMove::UpTo(next) = next_stop(states, now, started_at.elapsed(), absent)
+                && let ClockMove::UpTo(next) = next_stop(states, now, started_at.elapsed(), absent_executors)
                 && next_share_move.is_none_or(|at| at > now)
                 // The clock moves by itself for an unblocked trigger, and may just have done so.
                 && !self.leader_replicas().iter().any(|replica| unblocking::has_just_unblocked_trigger(replica, now))
@@ -163,7 +163,7 @@ fn next_stop(
     states: Vec<(DispatchStatus, NextEntry)>,
     now: Timestamp,
     real_elapsed: Duration,
-    absent: &mut AbsentExecutors,
+    absent_executors: &mut AbsentExecutors,
 ) -> ClockMove {
     let mut stops = Vec::new();
     let mut statuses = Vec::new();
@@ -185,8 +185,8 @@ fn next_stop(
         renewals += dispatcher.renewals;
         statuses.push(dispatcher.dispatcher);
     }
-    let abandoned = absent.abandoned_work(&statuses, renewals, now, real_elapsed);
-    is_idle &= statuses.iter().map(|status| status.held).sum::<usize>() == abandoned.count;
+    let abandoned = absent_executors.abandoned_work(&statuses, renewals, now, real_elapsed);
+    is_idle &= statuses.iter().map(|status| status.dispatched).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock. `Grace` is a new leader's wait for executors
     // to report their leases.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.wait_cause {
@@ -285,7 +285,7 @@ mod tests {
             sessions: Vec::new(),
             lanes: Vec::new(),
             undecided_outcomes: 0,
-            held: left + polled,
+            dispatched: left + polled,
             disconnected_work: SessionlessWork { count: left, first_expiry: until(left) },
             polled_work: SessionlessWork { count: polled, first_expiry: until(polled) },
             ready_bytes: 0,

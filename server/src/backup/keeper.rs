@@ -44,7 +44,7 @@ pub(super) enum CheckpointAction {
     Describe(()),
     /// Returns the ledger's [`AccountTotals`] as of this time in milliseconds, as JSON.
     #[prost(uint64, tag = "4")]
-    SumAccounts(u64),
+    SumLedgerAccounts(u64),
     /// Returns the next `CHUNK_BYTES` of a file, or the rest of it.
     #[prost(message, tag = "5")]
     Read(FilePosition),
@@ -101,7 +101,7 @@ impl NodeQuery for CheckpointRequest {
                 keeper.clone().keep_while_renewed(self.id, take_checkpoint(&partition, index).await?)
             }
             CheckpointAction::Describe(()) => return run_blocking(find_checkpoint()?, LocalCheckpoint::describe).await,
-            CheckpointAction::SumAccounts(time_ms) => {
+            CheckpointAction::SumLedgerAccounts(time_ms) => {
                 return run_blocking(find_checkpoint()?, move |local| local.sum_accounts(time_ms)).await;
             }
             CheckpointAction::Read(position) => {

@@ -29,7 +29,7 @@ pub(crate) struct Manifest {
     pub time: String,
     pub time_ms: u64,
     pub gift_key_fingerprint: Option<String>,
-    pub partitions: Vec<PartitionEnd>,
+    pub partitions: Vec<PartitionLastEntry>,
     /// The account totals as of `time`.
     pub accounts: AccountTotals,
     pub files: Vec<BackupFile>,
@@ -37,7 +37,7 @@ pub(crate) struct Manifest {
 
 /// The last entry of a partition.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct PartitionEnd {
+pub(crate) struct PartitionLastEntry {
     pub index: u64,
     pub time_ms: u64,
 }
@@ -55,7 +55,7 @@ pub(crate) struct AccountTotals(BTreeMap<String, BTreeMap<String, i64>>);
 
 impl Manifest {
     /// Returns a manifest without accounts and files.
-    pub fn new(node: &Node, feature_level: u32, partitions: Vec<PartitionEnd>) -> Manifest {
+    pub fn new(node: &Node, feature_level: u32, partitions: Vec<PartitionLastEntry>) -> Manifest {
         // Later entries may have the same timestamp as a watermark, so only the millisecond before it is complete.
         let time_ms = partitions.iter().map(|partition| partition.time_ms).min().unwrap_or(0).saturating_sub(1);
         Manifest {

@@ -63,11 +63,12 @@ async fn take_and_send_backup(handler: &AdminHandler, parts: &PartSender) -> Res
     let checkpoints = cut::take_consistent_checkpoints(handler).await?;
     let descriptions = request_all(&checkpoints, CheckpointAction::Describe(())).await?;
     let feature_level = descriptions.iter().map(|description| description.feature_level).max().unwrap_or(0);
-    let partitions = descriptions
-        .iter()
-        .map(|description| manifest::PartitionEnd { index: description.index, time_ms: description.watermark_ms });
+    let partitions = descriptions.iter().map(|description| manifest::PartitionLastEntry {
+        index: description.index,
+        time_ms: description.watermark_ms,
+    });
     let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
-    for accounts in request_all(&checkpoints, CheckpointAction::SumAccounts(manifest.time_ms)).await? {
+    for accounts in request_all(&checkpoints, CheckpointAction::SumLedgerAccounts(manifest.time_ms)).await? {
         manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(backup_error)?);
     }
     for (partition, (checkpoint, description)) in (0..).zip(checkpoints.into_iter().zip(descriptions)) {

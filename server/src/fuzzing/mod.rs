@@ -20,17 +20,21 @@ use node::time::zones::TimeZones;
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];
 
 /// Requests that become commands or sessions. The first byte selects the request type.
-pub const REQUESTS: Target = Target::new("server-requests", requests::fuzz_writes).rounds(10_000).allocates(2 << 20);
+pub const REQUESTS: Target =
+    Target::new("server-requests", requests::fuzz_writes).input_count(10_000).allocated_bytes_max(2 << 20);
 
 /// Read requests, with filters, page tokens, cursors and time ranges. The first byte selects the request type.
-pub const READS: Target = Target::new("server-reads", requests::fuzz_reads).rounds(10_000).allocates(2 << 20);
+pub const READS: Target =
+    Target::new("server-reads", requests::fuzz_reads).input_count(10_000).allocated_bytes_max(2 << 20);
 
 /// Three lines: a date and time, a time zone, and the number of the policy for skipped or repeated local times.
-pub const LOCAL_TIME: Target =
-    Target::new("server-local-time", fuzz_local_time).rounds(1_500).understood(3).allocates(8 << 20);
+pub const LOCAL_TIME: Target = Target::new("server-local-time", fuzz_local_time)
+    .input_count(1_500)
+    .accepted_percent_min(3)
+    .allocated_bytes_max(8 << 20);
 
 /// A configuration file.
-pub const CONFIG: Target = Target::new("server-config", fuzz_config).rounds(4_000).allocates(4 << 20);
+pub const CONFIG: Target = Target::new("server-config", fuzz_config).input_count(4_000).allocated_bytes_max(4 << 20);
 
 /// Durations and sizes.
 pub const UNITS: Target = Target::new("server-units", fuzz_units);

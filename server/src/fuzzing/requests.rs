@@ -103,7 +103,8 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
         6 => decode_checked::<v1::UpdateTopicRequest>(bytes).and_then(fuzz_update_topic),
         7 => return decode_checked::<v1::CompleteRequest>(bytes).is_some_and(fuzz_complete),
         8 => {
-            return decode_checked::<v1::Hello>(bytes).is_some_and(|hello| accepted_value(parse_hello(hello)).is_some());
+            return decode_checked::<v1::Hello>(bytes)
+                .is_some_and(|hello| accepted_value(parse_hello(hello)).is_some());
         }
         9 => {
             return decode_checked::<v1::HeldLease>(bytes).is_some_and(|lease| {

@@ -17,7 +17,7 @@ use alerts::{ErrorAlertLayer, install_panic_alert_hook};
 ///
 /// Every JSON line begins with `cluster` and `node`, so that collected logs show which node wrote a line.
 pub fn start(config: &Config) -> anyhow::Result<()> {
-    let filter = EnvFilter::try_new(released_targets::extend_filter(&config.log_filter))
+    let filter = EnvFilter::try_new(released_targets::add_moved_modules_to_filter(&config.log_filter))
         .map_err(|error| anyhow::anyhow!("log.filter = {:?}: {error}", config.log_filter))?;
     let use_colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     // Reporting a failed write to standard error would panic.

@@ -62,7 +62,7 @@ fn moved_targets() -> impl Iterator<Item = (String, String)> {
 }
 
 /// Returns the filter with a further directive for each moved target that it selects only by its old name.
-pub(super) fn extend_filter(filter: &str) -> String {
+pub(super) fn add_moved_modules_to_filter(filter: &str) -> String {
     let parts = filter.split(',').map(str::trim).map(|part| part.split_at(part.find(['[', '=']).unwrap_or(part.len())));
     let mut directives: Vec<_> = parts.collect();
     // Of two directives for one target the later wins, and that must be the more specific one.
@@ -86,7 +86,9 @@ mod tests {
 
     #[test]
     fn a_released_target_selects_the_code_that_moved() {
-        let filter = EnvFilter::new(extend_filter("warn,server::keys::layer=info,server::keys=off,raft::moves=info"));
+        let filter = EnvFilter::new(add_moved_modules_to_filter(
+            "warn,server::keys::layer=info,server::keys=off,raft::moves=info",
+        ));
         tracing::subscriber::with_default(tracing_subscriber::registry().with(filter), || {
             assert!(enabled!(target: "server_rpc::authenticate", Level::INFO));
             assert!(!enabled!(target: "server_node::security::api_keys", Level::WARN));

@@ -33,7 +33,7 @@ pub(super) fn pause_all_namespaces(
     for replica in &*replicas {
         stored_settings.extend(read::namespaces(&replica.rows())?);
     }
-    let stamp = stored_settings
+    let highest_stamp = stored_settings
         .iter()
         .filter(|settings| settings.namespace == ALL_NAMESPACES)
         .map(|settings| settings.pause_stamp)
@@ -45,7 +45,7 @@ pub(super) fn pause_all_namespaces(
     global_settings.namespace = ALL_NAMESPACES.to_owned();
     global_settings.version += 1;
     // `true` marks the stamp as that of a pause, not of a resume.
-    global_settings.pause_stamp = SetPause::stamp_after(stamp.unwrap_or(0), now, true);
+    global_settings.pause_stamp = SetPause::stamp_after(highest_stamp.unwrap_or(0), now, true);
     global_settings.pause = Some(Pause {
         reason: format!("restored from cluster {old_cluster}"),
         since: now.as_millis(),
@@ -126,17 +126,17 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
 pub(super) fn mark_possibly_sent_gifts(
     replica: &mut RestoredReplica,
     vault: Option<&Vault>,
-    level: u32,
+    feature_level: u32,
     now: Timestamp,
 ) -> Result<usize, Error> {
     let gifts = recovery::due_unsent_gifts(&replica.rows(), now)?;
-    for (namespace, gift) in &gifts {
+    for (namespace, gift_id) in &gifts {
         // Derive the secret URL and code that the old cluster would have sent, because the recipient may have them.
         let former_secrets =
-            vault.map(|vault| commerce::pre_restore_secrets(vault, &replica.rows(), level, namespace, gift));
+            vault.map(|vault| commerce::pre_restore_secrets(vault, &replica.rows(), feature_level, namespace, gift_id));
         let former_secrets = former_secrets.transpose()?.flatten();
         let command = recovery::Command {
-            gift_id: gift.clone(),
+            gift_id: gift_id.clone(),
             restored_at: now.as_millis(),
             pre_restore_secrets: former_secrets,
             ..Default::default()
@@ -157,13 +157,9 @@ pub(super) fn mark_gifts_with_lost_key(
     let sent = recovery::sent_gifts(&replica.rows())?;
     lost.gifts_sent_anew += unsent.len();
     lost.gifts_for_review += sent.len();
-    for (namespace, gift) in unsent.into_iter().chain(sent) {
-        let command = recovery::Command {
-            gift_id: gift,
-            restored_at: now.as_millis(),
-            is_gift_key_lost: true,
-            ..Default::default()
-        };
+    for (namespace, gift_id) in unsent.into_iter().chain(sent) {
+        let command =
+            recovery::Command { gift_id, restored_at: now.as_millis(), is_gift_key_lost: true, ..Default::default() };
         replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(&namespace, &command))?;
     }
     Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {

@@ -169,7 +169,8 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if sources.manifest().is_some() && planned {
         planned::check_backup_was_paused(&replicas)?;
     }
-    let wallet_differences = if sources.has_survivors() { wallets::find_differences(&replicas)? } else { Vec::new() };
+    let wallet_differences =
+        if sources.has_survivor_dirs() { wallets::find_differences(&replicas)? } else { Vec::new() };
     if is_split {
         replicas = split::divide(&target, replicas, partitions)?;
     }

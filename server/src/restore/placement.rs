@@ -37,7 +37,7 @@ impl PlacementOptions {
         sources: &Sources,
         partitions: u32,
         planned: bool,
-        is_key_lost: bool,
+        is_gift_key_lost: bool,
     ) -> Result<Layout, Error> {
         let replicas = config
             .initial_replica_count
@@ -59,8 +59,16 @@ impl PlacementOptions {
         let last_entries: Vec<_> =
             sources.newest_copies.iter().map(|(source, _)| source.last_term_and_index()).collect();
         let build = (env!("CARGO_PKG_VERSION"), max_supported_level());
-        let fingerprint_inputs =
-            (build, &sources.old_cluster_name, last_entries, self.time.as_millis(), planned, is_key_lost, ids, &voters);
+        let fingerprint_inputs = (
+            build,
+            &sources.old_cluster_name,
+            last_entries,
+            self.time.as_millis(),
+            planned,
+            is_gift_key_lost,
+            ids,
+            &voters,
+        );
         let hash = Sha256::digest(format!("{fingerprint_inputs:?}"));
         Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
     }

@@ -14,7 +14,7 @@ use super::sources::Sources;
 
 /// Rejects a backup together with data directories. If either had every write, the other would not be needed.
 pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
-    if sources.manifest().is_some() && sources.has_survivors() {
+    if sources.manifest().is_some() && sources.has_survivor_dirs() {
         return Err(Error::Refused(
             "--planned: expected a backup alone, or only data directories; after a failure, restore without --planned"
                 .into(),

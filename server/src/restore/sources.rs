@@ -85,7 +85,7 @@ impl Sources {
 
     /// Returns whether any source is a data directory. If not, all partitions come from one backup, and are consistent
     /// with each other.
-    pub fn has_survivors(&self) -> bool {
+    pub fn has_survivor_dirs(&self) -> bool {
         self.survivor_dirs().next().is_some()
     }
 }
@@ -144,7 +144,7 @@ impl SourceDirectory {
     fn partition_copy(&self, partition: u32) -> Result<Option<(PartitionSource, CopyInfo)>, Error> {
         let source = match &self.content {
             SourceContent::Backup(_) => {
-                Some(PartitionSource::of_backup(&self.path.join(manifest::partition_folder(partition)))?)
+                Some(PartitionSource::from_rows_dir(&self.path.join(manifest::partition_folder(partition)))?)
             }
             SourceContent::Survivor(survivor) => {
                 survivor.partition_source(partition)?.filter(|source| source.last_term_and_index().1 > 0)

@@ -54,7 +54,7 @@ pub(super) fn divide(
                 batch: Batch::default(),
             });
         }
-        domain::split::partition(&parent.rows(), &mut split)
+        domain::split::divide_rows(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
         let (store, index) = parent.into_store_and_index();
         target.discard_old_partition(number, store)?;

@@ -240,11 +240,11 @@ impl Report {
                 "to_do": finding.damage.map(raft::verify::Damage::remedy),
             })
         });
-        let owner = self.file_summary.node_identity.as_ref();
+        let node_identity = self.file_summary.node_identity.as_ref();
         json!({
             "dir": self.dir.display().to_string(),
             "fine": self.is_fine(),
-            "owner": owner.map(|(cluster, node, partitions)| {
+            "owner": node_identity.map(|(cluster, node, partitions)| {
                 json!({ "cluster": cluster, "node": node, "partitions": partitions })
             }),
             "backup": self.manifest.as_ref().map(|backup| json!({ "cluster": backup.cluster, "time": backup.time })),

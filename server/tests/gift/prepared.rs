@@ -76,7 +76,10 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
     until(async || world.one.partitions().iter().all(|it| replica(it).current_time() >= due).then_some(())).await;
     let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
     assert!(cancelled.over && !first.resumed && !duplicate.resumed);
-    assert!(row(&world, "g1").is_some_and(|row| row.begin_entry.is_some()), "the turn did not use the preparation");
+    assert!(
+        row(&world, "g1").is_some_and(|row| row.first_turn_entry.is_some()),
+        "the turn did not use the preparation"
+    );
     assert_eq!(world.get("g1").await.state(), GiftState::Sending);
     let second = turns(&world, &["g1"]).await.remove(0);
     assert_eq!(second, gift::BeginSendResponse { resumed: true, turn: 2, ..first.clone() });
@@ -121,7 +124,10 @@ async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now
     assert_eq!(begin(Sms).await, (Sms, true, 0));
     assert_eq!(world.get("g1").await.state(), GiftState::Reserved);
     assert_eq!(begin(Email).await, (Sms, false, 1));
-    assert!(row(&world, "g1").is_some_and(|row| row.begin_entry.is_some()), "the turn did not use the preparation");
+    assert!(
+        row(&world, "g1").is_some_and(|row| row.first_turn_entry.is_some()),
+        "the turn did not use the preparation"
+    );
     assert_eq!(begin(Sms).await, (Sms, true, 0));
 
     // The response was lost, and the executor repeats its request.

@@ -15,9 +15,10 @@ async fn a_partition_delivers_again_after_its_poison_entry_is_skipped() {
     one.scheduler().schedule(after("before", "work", Duration::ZERO)).await.unwrap();
     let group = node.partitions()[0].raft_group();
     group.propose(group.status().leadership.term, vec![0xff; 3].into()).await.unwrap_err();
-    let alarm =
-        until(async || node::health::alarms::known_locally(node).into_iter().find(|alarm| alarm.contains("digest")))
-            .await;
+    let alarm = until(async || {
+        node::health::alarms::without_asking_peers(node).into_iter().find(|alarm| alarm.contains("digest"))
+    })
+    .await;
     let word_after = |word: &str| alarm.split([' ', ':', '(', ')']).skip_while(|one| *one != word).nth(1).unwrap();
     let skip = async |digest: &str| {
         let request = SkipEntryRequest {

@@ -80,11 +80,11 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
     // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);
-    assert_eq!([all(warnings, "differs"), all(alarms::known_locally, "differs")].concat(), [""; 0]);
+    assert_eq!([all(warnings, "differs"), all(alarms::without_asking_peers, "differs")].concat(), [""; 0]);
     advance(1);
     for (found, parts) in [
         (all(warnings, "differs"), ["api.keys_file", "node 3"]),
-        (all(alarms::known_locally, "differs"), ["gift.key_file", "node 2"]),
+        (all(alarms::without_asking_peers, "differs"), ["gift.key_file", "node 2"]),
     ] {
         assert_eq!(found.len(), 4, "{found:?}");
         found.iter().for_each(|text| assert_mentions(text, &parts));

@@ -122,7 +122,7 @@ fn golden_bytes_of_series() {
 }
 
 fn days_off(golden: &mut Golden) {
-    let days_off = Some(DaysOff { calendars: vec!["office".into()], weekend: 0b110_0000, policy: 3 });
+    let days_off = Some(DaysOff { calendars: vec!["office".into()], weekend_bits: 0b110_0000, policy: 3 });
     golden.bytes("rule-with-days-off", &Rule { dialect: 2, days_off, ..Rule::default() }.encode_to_vec());
     let day_off = Date { is_day_off: true, day_off_note: "2027-02-14 is a Sunday".into(), ..date(14) };
     let not_run = vec![NotRunDate { date: day_off, why: NotRunReason::DayOff.into() }];
@@ -144,8 +144,13 @@ fn calendars(golden: &mut Golden) {
     golden.bytes("calendar-changes", &[keys::calendar_changes("shop"), stored::encode(&5_u64)].concat());
     let days = std::collections::BTreeMap::from([("2027-05-03".to_owned(), "Closed".to_owned())]);
     let dates = vec!["2027-07-17".to_owned()];
-    let row =
-        Calendar { id: "office".into(), version: 2, days: days.clone(), removed: dates.clone(), is_deleted: true };
+    let row = Calendar {
+        id: "office".into(),
+        version: 2,
+        days: days.clone(),
+        removed_built_in_days: dates.clone(),
+        is_deleted: true,
+    };
     golden.value("calendar", row.clone(), stored::encode, |bytes| stored::decode("calendar", &bytes).expect("a row"));
     for (name, kind) in [
         ("put", calendar::Kind::Put(calendar::Put { days: days.clone(), expected_version: 1 })),

@@ -48,18 +48,18 @@ impl Target {
     }
 
     /// Sets the number of inputs that a sweep generates. The default is 20,000.
-    pub const fn rounds(self, rounds: u64) -> Target {
+    pub const fn input_count(self, rounds: u64) -> Target {
         Target { rounds, ..self }
     }
 
     /// Sets the share of generated inputs that the target must accept. The default is 5 %. A sweep below it fails as
     /// vacuous, because it shows only that invalid input is rejected.
-    pub const fn understood(self, percent: u64) -> Target {
+    pub const fn accepted_percent_min(self, percent: u64) -> Target {
         Target { understood_percent: percent, ..self }
     }
 
     /// Sets the number of bytes that the target may allocate for any input. The default is 256 KiB.
-    pub const fn allocates(self, bytes: usize) -> Target {
+    pub const fn allocated_bytes_max(self, bytes: usize) -> Target {
         Target { allocated_min: bytes, ..self }
     }
 
@@ -169,7 +169,7 @@ mod tests {
     #[test]
     #[should_panic(expected = "vacuous")]
     fn a_target_that_rejects_everything_is_reported() {
-        sweep(&Target::new("test", |input| input == VALID).understood(50), &[VALID.to_vec()]);
+        sweep(&Target::new("test", |input| input == VALID).accepted_percent_min(50), &[VALID.to_vec()]);
     }
 
     /// Fails if too few mutations keep the message structure. Targets would then reject most inputs in their first

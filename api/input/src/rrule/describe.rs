@@ -56,7 +56,7 @@ impl Rrule {
             SkipPolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
             SkipPolicy::Forward => ("the day after it is used", "use the next month"),
         };
-        let days_min = if self.scale == CalendarScale::Dangi { 29 } else { 28 };
+        let days_min = if self.scale == CalendarScale::KoreanLunar { 29 } else { 28 };
         let mut text = String::new();
         if self.frequency == Frequency::Yearly && self.months.iter().any(|month| month.is_leap) {
             text += &format!(" Years without that leap month {missing_month_text}.");

@@ -104,7 +104,7 @@ impl Rrule {
 
     /// Returns whether the rule counts lunar months and years.
     pub fn is_lunar(&self) -> bool {
-        self.scale == CalendarScale::Dangi
+        self.scale == CalendarScale::KoreanLunar
     }
 
     /// Returns whether a day matches BYMONTH, BYMONTHDAY and BYDAY.
@@ -118,7 +118,7 @@ impl Rrule {
 
     /// Returns whether a day matches BYDAY.
     fn matches_weekday(&self, day: Date) -> bool {
-        let has_ordinal = |number: i32| {
+        let has_ordinal = |ordinal: i32| {
             let range = match self.frequency == Frequency::Yearly && self.months.is_empty() {
                 true => self.scale.year_of(day),
                 false => self.scale.month_of(day).map(|month| month.days),
@@ -126,7 +126,7 @@ impl Rrule {
             range.is_some_and(|range| {
                 let position = range.position(day);
                 // Such a weekday has two ordinals: one from the start of the range, and a negative one from its end.
-                [(position + 6) / 7, -((range.length - position) / 7 + 1)].contains(&number)
+                [(position + 6) / 7, -((range.length - position) / 7 + 1)].contains(&ordinal)
             })
         };
         let is_match =

@@ -74,7 +74,7 @@ impl Rrule {
             _ if rule.scale == CalendarScale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
                 Err("expected a leap month in BYMONTH only with RSCALE=DANGI".into())
             }
-            _ if rule.scale == CalendarScale::Dangi && rule.month_days.iter().any(|day| day.abs() > 30) => {
+            _ if rule.scale == CalendarScale::KoreanLunar && rule.month_days.iter().any(|day| day.abs() > 30) => {
                 Err("expected BYMONTHDAY from 1 to 30, or from -30 to -1, with RSCALE=DANGI".into())
             }
             _ => rule.with_defaults_from_start(),
@@ -156,7 +156,7 @@ fn parse_frequency(text: &str) -> Option<Frequency> {
 fn parse_scale(text: &str) -> Option<CalendarScale> {
     match text {
         "GREGORIAN" => Some(CalendarScale::Gregorian),
-        "DANGI" => Some(CalendarScale::Dangi),
+        "DANGI" => Some(CalendarScale::KoreanLunar),
         _ => None,
     }
 }

@@ -8,7 +8,7 @@ use crate::lunar;
 pub(super) enum CalendarScale {
     Gregorian,
     /// The Korean lunar calendar.
-    Dangi,
+    KoreanLunar,
 }
 
 /// A value of BYMONTH. A leap month sorts directly after the regular month of its number.
@@ -45,7 +45,7 @@ impl CalendarScale {
                 index: i32::from(day.year()) * 12 + i32::from(day.month()),
                 days: DayRange { first: day.first_of_month(), length: day.days_in_month().into() },
             }),
-            CalendarScale::Dangi => lunar::month_of(day).as_ref().map(Month::from_lunar),
+            CalendarScale::KoreanLunar => lunar::month_of(day).as_ref().map(Month::from_lunar),
         }
     }
 
@@ -55,7 +55,7 @@ impl CalendarScale {
             CalendarScale::Gregorian => {
                 (1..=12).filter_map(|month| self.month_of(Date::new(year, month, 1).ok()?)).collect()
             }
-            CalendarScale::Dangi => lunar::months_of_year(year).iter().map(Month::from_lunar).collect(),
+            CalendarScale::KoreanLunar => lunar::months_of_year(year).iter().map(Month::from_lunar).collect(),
         }
     }
 
@@ -65,7 +65,7 @@ impl CalendarScale {
             CalendarScale::Gregorian => {
                 Some(DayRange { first: day.first_of_year(), length: day.days_in_year().into() })
             }
-            CalendarScale::Dangi => {
+            CalendarScale::KoreanLunar => {
                 let months = lunar::months_of_year(lunar::month_of(day)?.year);
                 let length = months.iter().map(|month| i32::from(month.day_count)).sum();
                 Some(DayRange { first: months.first()?.first_day, length })

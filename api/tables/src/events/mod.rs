@@ -37,7 +37,7 @@ fn translate(stored: &str, language: fn([&'static str; 3]) -> &'static str) -> S
             "errors" => CHANNELS.iter().fold(value.to_owned(), |errors, row| {
                 errors.replace(&format!("CHANNEL_{}: ", row[0]), &format!("{}: ", language(*row)))
             }),
-            "won" | "price" => value.parse().map_or_else(|_| value.to_owned(), input::number::grouped),
+            "won" | "price" => value.parse().map_or_else(|_| value.to_owned(), input::number::format_with_commas),
             _ => value.to_owned(),
         };
         rest = after;

@@ -6,7 +6,7 @@ use input::text::{normalize_ascii, normalize_line};
 use super::columns::{Column, Columns, Field};
 use super::settings::Settings;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::cell::{self, expand_scientific, has_lost_digits};
+use crate::spreadsheet::cell::{self, expand_scientific_notation, has_lost_digits};
 use crate::spreadsheet::{Field as _, Row};
 use crate::text::truncate_to_width;
 
@@ -80,15 +80,15 @@ impl<'a> RowCells<'a> {
 
     /// Reads an id or key of 1 to `length_max` printable ASCII characters.
     pub fn read_identifier(&mut self, field: Field, length_max: usize) -> String {
-        let code = expand_scientific(&normalize_ascii(self.read_field(field))).into_owned();
-        if !(1..=length_max).contains(&code.len()) || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
+        let identifier = expand_scientific_notation(&normalize_ascii(self.read_field(field))).into_owned();
+        if !(1..=length_max).contains(&identifier.len()) || !identifier.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = message!(
                 "1 to {length_max} ASCII characters without blanks",
                 "공백 없이 영문, 숫자, 기호로 1~{length_max}자를 입력하세요.",
             );
             self.reject(field, expected);
         }
-        input::text::truncate(&code, length_max + 1).to_owned()
+        input::text::truncate(&identifier, length_max + 1).to_owned()
     }
 
     /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
@@ -107,7 +107,7 @@ impl<'a> RowCells<'a> {
 
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn read_phone(&mut self, field: Field) -> String {
-        let text = expand_scientific(self.read_field(field));
+        let text = expand_scientific_notation(self.read_field(field));
         // +8210 begins a Korean mobile number, which has 8 more digits.
         let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
             Some(rest) => rest.len() == 8,

@@ -49,7 +49,7 @@ impl Budget {
     }
 
     /// Counts the uncompressed bytes that are parsed. Bytes that are read twice count twice.
-    pub fn charge_unpacked(&self, bytes: usize) -> Result<(), Message> {
+    pub fn charge_uncompressed_bytes(&self, bytes: usize) -> Result<(), Message> {
         add_within_limit(&self.unpacked_bytes, bytes, 2 * self.memory_mib_max).ok_or_else(|| self.too_large_unpacked())
     }
 
@@ -96,7 +96,7 @@ impl Budget {
 
     /// Fails if the limit on unpacking or on work is exceeded. Unlike memory, neither is released with a sheet.
     pub fn check_work_left(&self) -> Result<(), Message> {
-        self.charge_unpacked(0).and_then(|()| self.charge_work(0))
+        self.charge_uncompressed_bytes(0).and_then(|()| self.charge_work(0))
     }
 
     fn too_large_unpacked(&self) -> Message {

@@ -85,7 +85,7 @@ pub fn has_lost_digits(text: &str) -> bool {
 
 /// Converts a whole number in scientific notation that has all its digits: `4.500E+03` becomes `4500`. Returns any
 /// other text unchanged.
-pub fn expand_scientific(text: &str) -> Cow<'_, str> {
+pub fn expand_scientific_notation(text: &str) -> Cow<'_, str> {
     match parse_scientific(text).filter(|_| !has_lost_digits(text)) {
         Some((digits, integer_digits)) if digits.bytes().skip(integer_digits).all(|byte| byte == b'0') => {
             digits[..integer_digits].to_owned().into()
@@ -98,7 +98,7 @@ pub fn expand_scientific(text: &str) -> Cow<'_, str> {
 /// that programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
 pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
     let text = normalize_ascii(given);
-    let text = expand_scientific(&text);
+    let text = expand_scientific_notation(&text);
     let split_after_date = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
     let compact = text.rsplit_once([' ', 'T', '_']).or_else(split_after_date);
     match (
@@ -146,7 +146,7 @@ mod tests {
             ("-8.80123E15", true, "-8.80123E15"),
             ("8.801234567890123E+15", true, "8.801234567890123E+15"),
         ] {
-            assert_eq!((has_lost_digits(text), &*expand_scientific(text)), (rounded, digits), "{text}");
+            assert_eq!((has_lost_digits(text), &*expand_scientific_notation(text)), (rounded, digits), "{text}");
         }
     }
 

@@ -118,7 +118,7 @@ impl<F: Field> Columns<F> {
             let field = fields_by_header.field(&header);
             let has_note = field.is_some() && !fields_by_header.0.contains_key(&normalize_header(&header));
             // Exports often start with a column of row numbers that has no header. It is left out.
-            if has_header || field.is_some() || index > 0 || !is_running_number(rows) {
+            if has_header || field.is_some() || index > 0 || !is_row_number_column(rows) {
                 columns.push(Column { index, header, has_header, has_bracketed_note: has_note, field });
             }
         }
@@ -181,6 +181,6 @@ impl<F: Field> Columns<F> {
 }
 
 /// Returns whether the first column counts the rows from 0 or 1.
-fn is_running_number(rows: &[Row]) -> bool {
+fn is_row_number_column(rows: &[Row]) -> bool {
     (0..=1).any(|start: usize| (start..).zip(rows).all(|(number, row)| row.cell(0).parse::<usize>() == Ok(number)))
 }

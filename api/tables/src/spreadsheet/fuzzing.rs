@@ -9,10 +9,10 @@ use workbooks::{ods, xls, xlsb};
 use super::budget::Budget;
 use super::{Field, ReadOptions, Table};
 
-/// `rounds` is the number of generated inputs, and `allocates` is the allocation limit for each. The reader's budget is
-/// only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single binary record may still
-/// have 8 MiB.
-pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).rounds(2_000).allocates(16 << 20)];
+/// `input_count` is the number of generated inputs, and `allocated_bytes_max` is the allocation limit for each. The
+/// reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
+/// binary record may still have 8 MiB.
+pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).input_count(2_000).allocated_bytes_max(16 << 20)];
 /// It separates the parts of a workbook in an input.
 const SEPARATOR: u8 = b'~';
 

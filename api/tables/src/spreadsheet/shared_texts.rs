@@ -16,7 +16,7 @@ pub struct SharedTexts {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Block {
     /// The number of its first text.
-    first: usize,
+    first_text_number: usize,
     text: String,
     /// The offset in `text` at which each text ends.
     ends: Vec<u32>,
@@ -35,7 +35,11 @@ impl SharedTexts {
                 full.text.shrink_to_fit();
                 full.ends.shrink_to_fit();
             }
-            self.blocks.push(Block { first: self.count, text: text.to_owned(), ends: vec![text.len() as u32] });
+            self.blocks.push(Block {
+                first_text_number: self.count,
+                text: text.to_owned(),
+                ends: vec![text.len() as u32],
+            });
         }
         self.count += 1;
         Ok(())
@@ -43,8 +47,9 @@ impl SharedTexts {
 
     pub fn get(&self, number: u32) -> Option<&str> {
         let number = number as usize;
-        let block = &self.blocks[self.blocks.partition_point(|block| block.first <= number).checked_sub(1)?];
-        let index_in_block = number - block.first;
+        let block =
+            &self.blocks[self.blocks.partition_point(|block| block.first_text_number <= number).checked_sub(1)?];
+        let index_in_block = number - block.first_text_number;
         let end = *block.ends.get(index_in_block)?;
         let start = index_in_block.checked_sub(1).map_or(0, |previous| block.ends[previous]);
         Some(&block.text[start as usize..end as usize])

@@ -39,8 +39,8 @@ impl<F: Field> Table<F> {
         budget: &Budget,
     ) -> Result<Self, Message> {
         let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
-        let score = |rows: &[Row]| fields_by_header.find_header(rows).1;
-        let mut sheet = formats::read(bytes, read_options.sheet.as_deref(), F::ROWS_MAX, &score, budget)?;
+        let count_known_headers = |rows: &[Row]| fields_by_header.find_header(rows).1;
+        let mut sheet = formats::read(bytes, read_options.sheet.as_deref(), F::ROWS_MAX, &count_known_headers, budget)?;
         let mut rows = take(&mut sheet.rows);
         let mut warnings = take(&mut sheet.warnings);
         let is_csv = sheet.is_csv;
@@ -61,17 +61,20 @@ impl<F: Field> Table<F> {
             budget,
         )?;
         // Printed lists and concatenated files repeat the header.
-        let keys: Vec<String> = (0..header.width()).map(|index| normalize_header(header.cell(index))).collect();
+        let normalized_header_cells: Vec<String> =
+            (0..header.width()).map(|index| normalize_header(header.cell(index))).collect();
         rows.retain(|row| {
-            row.width() != keys.len()
-                || (0..).zip(&keys).any(|(index, header_key)| normalize_header(row.cell(index)) != *header_key)
+            row.width() != normalized_header_cells.len()
+                || (0..)
+                    .zip(&normalized_header_cells)
+                    .any(|(index, header_key)| normalize_header(row.cell(index)) != *header_key)
         });
         let widest = rows.iter().filter(|_| !is_csv).map(|row| row.width()).max();
         let width = header.width().max(widest.unwrap_or(0));
         let columns = Columns::new(&header, &rows, width, read_options)?;
 
         warnings.extend(layout_warnings(&rows_above, &header, &rows, &columns));
-        let normalized_headers = keys.into_iter().filter(|key| !key.is_empty()).collect();
+        let normalized_headers = normalized_header_cells.into_iter().filter(|key| !key.is_empty()).collect();
         Ok(Table {
             columns,
             rows,
@@ -99,7 +102,7 @@ impl<F: Field> Table<F> {
         let text = message!("columns that are not used", "사용하지 않는 열");
         let unused = warning_with_list(text, unused.map(|column| &column.header));
         let is_labeled =
-            |row: &&Row| totals::has_total_label(&self.columns, row) && !totals::is_totals(&self.columns, row);
+            |row: &&Row| totals::has_total_label(&self.columns, row) && !totals::is_totals_row(&self.columns, row);
         // These rows have a word such as "total", but also values that only an ordinary row has.
         let labeled = self.rows.iter().filter(is_labeled).map(|row| row.number);
         let text =
@@ -147,7 +150,7 @@ impl<F: Field> Table<F> {
                 "it has more cells than the header: a text with a separator in it needs quotation marks",
                 "머리글보다 셀이 많습니다. 쉼표 같은 구분 기호가 든 값은 따옴표로 묶으세요.",
             ))
-        } else if totals::is_totals(&self.columns, row) {
+        } else if totals::is_totals_row(&self.columns, row) {
             Some(message!(
                 "it holds sums: remove it, or change its word for a total if it is an ordinary row",
                 "합계 행입니다. 이 행을 지우세요. 일반 행이라면 합계를 뜻하는 단어를 바꾸세요.",
@@ -204,7 +207,8 @@ impl<'a, F: Field> Record<'a, F> {
 
     /// Converts the text of a field. A number in scientific notation arrives as plain digits.
     pub fn parse_field<T>(&self, field: F, expected: &str, parse: impl FnOnce(&str) -> Option<T>) -> Result<T, String> {
-        parse(&cell::expand_scientific(self.text(field)?)).ok_or_else(|| self.invalid_value_error(field, expected))
+        parse(&cell::expand_scientific_notation(self.text(field)?))
+            .ok_or_else(|| self.invalid_value_error(field, expected))
     }
 
     /// Returns the error message for a field that does not hold the expected value.

@@ -36,7 +36,7 @@ pub fn has_total_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
 
 /// Returns whether a row is labeled as totals, and either its identifying cell is empty or none of its fields has a
 /// value that only a record has, such as a date.
-pub fn is_totals<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
+pub fn is_totals_row<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     let is_record_value = |field: F, text: &str| {
         let is_date = F::DATE_FIELDS.contains(&field) && cell::parse_date_and_time(text, None).is_ok();
         is_date || !is_quantity(text) && !has_label_in_name(text)
@@ -52,7 +52,7 @@ fn is_quantity(text: &str) -> bool {
     let text = text.trim_start_matches(['총', ' ', '-', '₩', '\\', '(']).trim_end_matches([')', '%']);
     let (number, unit) = text.split_at(text.find(|c: char| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(text.len()));
     let is_code = number.starts_with('0') && number.len() > 1 && !number.starts_with("0.");
-    let is_scientific = cell::has_lost_digits(text) || cell::expand_scientific(text) != text;
+    let is_scientific = cell::has_lost_digits(text) || cell::expand_scientific_notation(text) != text;
     is_scientific
         || !is_code && number.matches('.').count() <= 1 && UNITS.contains(&unit.trim().to_lowercase().as_str())
 }

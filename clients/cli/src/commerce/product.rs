@@ -111,16 +111,16 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
         Some((stored, product)) => omitted_settings(stored, product)?,
         None => Vec::new(),
     };
-    let dropped = omissions::confirm_dropping(
+    let dropped_settings = omissions::confirm_dropping(
         confirm,
         context.out.format,
         &omitted,
         "the same with the options of these settings",
     )?;
     // A confirmation holds only for the version that was shown.
-    request.expected_version = dropped.expected_version(request.expected_version, version);
+    request.expected_version = dropped_settings.expected_version(request.expected_version, version);
     let product = context.client.put_product(request).await?;
-    dropped.warn(context.out.format);
+    dropped_settings.warn(context.out.format);
     let id = escape_controls(&product.id);
     let version = product.version;
     let availability = if product.on_sale { "on sale" } else { "not on sale" };

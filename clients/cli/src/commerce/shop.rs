@@ -36,30 +36,30 @@ pub enum ShopSubcommand {
         limit: usize,
     },
     /// Registers a terminal and prints its secret. The secret is not stored and cannot be shown again.
-    AddTerminal(TerminalKey),
+    AddTerminal(ShopAndTerminalId),
     /// Revokes a terminal. Its secret stays invalid even if the terminal is registered again.
     RevokeTerminal {
         #[command(flatten)]
-        key: TerminalKey,
+        key: ShopAndTerminalId,
         #[command(flatten)]
         confirm: Confirm,
     },
     /// Unlocks a terminal that was locked after ten wrong codes or secrets within an hour.
     ///
     /// A lock also ends by itself after an hour.
-    UnlockTerminal(TerminalKey),
+    UnlockTerminal(ShopAndTerminalId),
 }
 
 /// The key of a terminal.
 #[derive(Args)]
-pub struct TerminalKey {
+pub struct ShopAndTerminalId {
     /// The id of the shop.
     shop: String,
     /// The id of the terminal, unique in the shop: 1 to 64 characters of `[A-Za-z0-9._-]`.
     terminal: String,
 }
 
-impl TerminalKey {
+impl ShopAndTerminalId {
     fn describe(&self) -> String {
         format!("{} of {}", escape_controls(&self.terminal), escape_controls(&self.shop))
     }
@@ -108,7 +108,7 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
 }
 
 /// Registers a terminal. Only the secret goes to stdout, so that it can be redirected to a file.
-async fn add_terminal(context: &mut Context, key: TerminalKey) -> Result<(), Failure> {
+async fn add_terminal(context: &mut Context, key: ShopAndTerminalId) -> Result<(), Failure> {
     let shop_id = key.shop.clone();
     let terminal_id = key.terminal.clone();
     let request = AddTerminalRequest { shop_id, terminal_id, ..Default::default() };

@@ -14,7 +14,7 @@ pub fn format_won(amount: u64) -> String {
 
 /// Formats an amount without the currency: `4,500`.
 pub fn format_without_currency(amount: i64) -> String {
-    format!("{}{}", if amount < 0 { "-" } else { "" }, number::grouped(amount.unsigned_abs()))
+    format!("{}{}", if amount < 0 { "-" } else { "" }, number::format_with_commas(amount.unsigned_abs()))
 }
 
 /// Parses an amount: `4500`, `4,500`, `4,500원` or `₩4,500`.

@@ -15,7 +15,7 @@ use tables::import::due::DueTime;
 use tables::import::entry::{Outcome, RowResult};
 use tables::import::row_cells::RowCells;
 use tables::message::Message;
-use tables::spreadsheet::cell::expand_scientific;
+use tables::spreadsheet::cell::expand_scientific_notation;
 
 use super::ImportTarget;
 use super::used_ids::{cancelled_result, id_conflict_result};
@@ -23,14 +23,14 @@ use crate::common::failure::none_if_not_found;
 use crate::common::money;
 
 #[derive(Default)]
-pub struct Gifts {
+pub struct GiftImport {
     /// A cache of products by id. `None` means that the product does not exist.
     products: BTreeMap<String, Option<Product>>,
     /// The payment keys (the provider's ids of the payments) of the rows so far, to find duplicates.
     payment_keys: BTreeSet<String>,
 }
 
-impl RowKind for Gifts {
+impl RowKind for GiftImport {
     type Request = ReserveRequest;
     const REQUIRED_FIELDS: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
 
@@ -68,7 +68,7 @@ impl RowKind for Gifts {
             Message::verbatim("a payment that no other row has"),
         );
         let amount = cells.read_field(Field::Amount);
-        let amount_won = input::number::parse_won(&expand_scientific(amount)).unwrap_or(0);
+        let amount_won = input::number::parse_won(&expand_scientific_notation(amount)).unwrap_or(0);
         cells.require(
             amount.is_empty() || amount_won > 0,
             Field::Amount,
@@ -90,7 +90,7 @@ impl RowKind for Gifts {
     }
 }
 
-impl ImportTarget for Gifts {
+impl ImportTarget for GiftImport {
     const NAME: &'static str = "gifts";
     const BATCH_ROWS: usize = 32;
 

@@ -79,7 +79,7 @@ pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Fa
     } else if options.allow_past || !options.labels.is_empty() {
         Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
     } else {
-        import(context, &options, &spreadsheet, gifts::Gifts::default()).await
+        import(context, &options, &spreadsheet, gifts::GiftImport::default()).await
     }
 }
 

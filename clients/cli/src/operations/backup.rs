@@ -36,7 +36,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     } else {
         let cluster = escape_controls(&manifest.cluster);
         let time = timestamp::format(manifest.time);
-        let bytes = input::number::grouped(bytes);
+        let bytes = input::number::format_with_commas(bytes);
         context
             .out
             .write_line(&format!("backup of cluster {cluster} as of {time}: {bytes} bytes in {}", dir.display()))?;

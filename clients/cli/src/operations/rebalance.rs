@@ -162,7 +162,7 @@ pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses
     .await?;
     response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
     // Update the files that `bosingak setup` wrote, so that no initial member can bootstrap a second cluster.
-    initial_members::convert_to_joining(context);
+    initial_members::rewrite_configs_to_join(context);
     let count = count_voting_partitions(&response.partitions, node);
     let advice = if count == 0 { "; `bosingak cluster rebalance --apply` gives it its share" } else { "" };
     context.out.print_json_or_line(&response, &format!("node {node} votes in {}{advice}", plural(count, "partition")))
@@ -185,7 +185,7 @@ pub async fn remove_node(context: &mut Context, options: RemoveNodeOptions) -> R
     if response.partitions.iter().any(|partition| (1..target_count as usize).contains(&partition.voters.len())) {
         warn(context.out.format, &format!("fewer than {target_count} nodes store each partition until you add a node"));
     }
-    initial_members::convert_to_joining(context);
+    initial_members::rewrite_configs_to_join(context);
     advise_disabling_node(context, node);
     context.out.print_json_or_line(
         &response,
@@ -254,7 +254,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
         advise_disabling_node(context, node);
     }
     response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
-    initial_members::convert_to_joining(context);
+    initial_members::rewrite_configs_to_join(context);
     let partitions = plural(count_voting_partitions(&response.partitions, new_node), "partition");
     // A repeated command cannot be distinguished from a mistyped number, so neither reports a replacement.
     let outcome = match member(node) {

@@ -70,7 +70,7 @@ pub async fn fetch_verdict_and_findings(
     // about the same pause. Both have the same resume command.
     problems.retain(|problem| {
         problem.kind() != FindingKind::Paused
-            || findings.iter().all(|state| state.remedy_command != remedy_command(problem))
+            || findings.iter().all(|finding| finding.remedy_command != remedy_command(problem))
     });
     let reason =
         |error| if pause::is_unsupported_by_node(&error) { "this release has none".into() } else { error.to_string() };

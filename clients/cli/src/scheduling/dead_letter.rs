@@ -12,7 +12,7 @@ use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Confirm, Context, paging, plural, timestamp};
 pub use crate::scheduling::trigger::dead_letter_conditions::DeadLetterConditions;
 use crate::scheduling::trigger::list::OrderOption;
-use crate::scheduling::trigger::{BatchResults, check_expected_needs_single_id};
+use crate::scheduling::trigger::{BatchResults, require_one_id_if_generation_given};
 
 #[derive(Subcommand)]
 pub enum DeadLetterSubcommand {
@@ -71,7 +71,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
         }
         DeadLetterSubcommand::Summary { topic, conditions } => return summary(context, topic, conditions).await,
         DeadLetterSubcommand::Requeue { ids, expected } => {
-            check_expected_needs_single_id(&ids, expected)?;
+            require_one_id_if_generation_given(&ids, expected)?;
             for id in ids {
                 let request = RequeueDeadLetterRequest {
                     id: id.clone(),
@@ -85,7 +85,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
             }
         }
         DeadLetterSubcommand::Drop { ids, expected, reason, confirm } => {
-            check_expected_needs_single_id(&ids, expected)?;
+            require_one_id_if_generation_given(&ids, expected)?;
             confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
@@ -121,7 +121,7 @@ async fn list(
         order: order.into(),
         ..Default::default()
     });
-    paging::print_stream(&mut context.out, "triggers", dead_letters, limit, table).await?;
+    paging::print_stream(&mut context.out, "triggers", dead_letters, limit, dead_letters_table).await?;
     Ok(0)
 }
 
@@ -169,7 +169,7 @@ fn groups_table(groups: &[ErrorGroup]) -> Table {
     table
 }
 
-fn table(triggers: &[Trigger]) -> Table {
+fn dead_letters_table(triggers: &[Trigger]) -> Table {
     let mut table = Table::new(&["ID", "TOPIC", "DUE", "DIED", "FAILED", "LAST ERROR"]);
     for trigger in triggers {
         table.add_row([

@@ -334,7 +334,7 @@ impl SharedState {
             .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .initial_stream_window_size(4 << 20)
             .initial_connection_window_size(16 << 20);
-        let dial = self.settings.dial.as_deref().unwrap_or(&crate::transport::dial::tcp_channel);
+        let dial = self.settings.dialer.as_deref().unwrap_or(&crate::transport::dial::tcp_channel);
         let channel = Connection::new(dial(parsed_endpoint), self.settings.api_key.clone());
         channels.insert(endpoint.to_owned(), channel.clone());
         Ok(channel)

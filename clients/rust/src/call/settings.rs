@@ -19,7 +19,7 @@ pub(crate) struct Settings {
     pub connect_timeout: Duration,
     pub routes_to_leader: bool,
     pub api_key: ApiKey,
-    pub dial: Option<Dialer>,
+    pub dialer: Option<Dialer>,
     /// Whether all connections use TLS. Set when the client is built.
     pub uses_tls: bool,
     pub id_generator: Option<IdGenerator>,
@@ -37,7 +37,7 @@ impl Default for Settings {
             connect_timeout: timeouts::CONNECT,
             routes_to_leader: true,
             api_key: ApiKey::default(),
-            dial: None,
+            dialer: None,
             uses_tls: false,
             id_generator: None,
         }

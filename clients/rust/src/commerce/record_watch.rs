@@ -71,7 +71,7 @@ impl Client {
 
 /// A watch of one record. It reconnects to another node if its node fails.
 pub struct RecordWatch<R: WatchRecord> {
-    reconnect: Reconnector,
+    reconnector: Reconnector,
     request: R,
     /// The open stream, with its endpoint.
     stream: Option<(String, tonic::Streaming<R::Response>)>,
@@ -82,7 +82,13 @@ pub struct RecordWatch<R: WatchRecord> {
 
 impl<R: WatchRecord> RecordWatch<R> {
     pub(crate) fn new(client: &Client, request: R) -> Self {
-        RecordWatch { reconnect: Reconnector::new(client), request, stream: None, last_version: None, has_ended: false }
+        RecordWatch {
+            reconnector: Reconnector::new(client),
+            request,
+            stream: None,
+            last_version: None,
+            has_ended: false,
+        }
     }
 
     /// Returns the current record on the first call. Later calls wait for the next change without a time limit, and
@@ -106,7 +112,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                 Err(failed) => failed,
             };
             self.stream = None;
-            self.reconnect.back_off(&endpoint, failure).await?;
+            self.reconnector.back_off(&endpoint, failure).await?;
         }
         Ok(None)
     }
@@ -117,7 +123,7 @@ impl<R: WatchRecord> RecordWatch<R> {
             Some(open) => open,
             None => {
                 let (namespace, id) = self.request.place();
-                let partition = self.reconnect.client.options_for_id(namespace, id).partition;
+                let partition = self.reconnector.client.options_for_id(namespace, id).partition;
                 let request = tonic::Request::new(self.request.clone());
                 let open = |channel: Connection| async move {
                     let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
@@ -125,7 +131,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                     let codec = proto::Codec::<R, R::Response>::default();
                     service.server_streaming(request, PathAndQuery::from_static(R::PATH), codec).await
                 };
-                self.reconnect.open(partition, open).await?
+                self.reconnector.open(partition, open).await?
             }
         };
         // Store the stream before the await, so that `next` is cancel-safe.
@@ -134,7 +140,7 @@ impl<R: WatchRecord> RecordWatch<R> {
             Ok(message) => {
                 // Reset only after a message, not when the stream opens. Every stream begins with the current state, so
                 // one that fails before its first message counts as a failed attempt.
-                self.reconnect.reset_attempts();
+                self.reconnector.reset_attempts();
                 Ok(message.map(R::record))
             }
             Err(status) => {

@@ -60,7 +60,7 @@ impl Business for Level4Cleanup {
 }
 
 fn clean_gift(cx: &mut Context, mut gift: Gift) -> Result<(), DomainError> {
-    phone_index::add_level_4_terms(cx, &gift)?;
+    phone_index::add_level_4_index_rows(cx, &gift)?;
     // Usually a prepared gift's second row must be merged into its main row before that is saved. It is not needed
     // here: a prepared gift's main row is in the state RESERVED, and the calls below do not change such a row.
     let has_cleared_mark = undelivered::clear_mark_if_arrived(cx, &mut gift)?;

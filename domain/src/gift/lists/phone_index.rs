@@ -44,19 +44,19 @@ fn level_4_terms(gift: &Gift) -> impl Iterator<Item = String> {
 
 /// Returns the keys of a gift's rows at the feature level in force.
 fn index_keys(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
-    if !cx.has_level_3() {
+    if !cx.has_feature_level_3() {
         return Vec::new();
     }
     let mut terms: Vec<String> = [gift.sender(), gift.recipient()].into_iter().filter_map(primary_phone).collect();
     terms.dedup();
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         terms.extend(level_4_terms(gift));
     }
     terms.iter().map(|term| keys::gift_of_phone(cx.namespace(), term, &gift.id)).collect()
 }
 
 /// Adds the rows that a gift from before feature level 4 lacks.
-pub(crate) fn add_level_4_terms(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
+pub(crate) fn add_level_4_index_rows(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
     level_4_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_of_phone(cx.namespace(), &term, &gift.id), &[]))
 }
 

@@ -30,7 +30,7 @@ pub fn get_with_prepared_secrets(
 fn merge_prepared_row(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
     let prepared = if gift.state() == State::Reserved { PreparedGift::get(rows, namespace, &gift.id)? } else { None };
     match prepared {
-        Some(PreparedGift { begin_entry: None, secrets, .. }) => return Ok(secrets),
+        Some(PreparedGift { first_turn_entry: None, secrets, .. }) => return Ok(secrets),
         Some(prepared) => prepared.merge_into(gift),
         None => {}
     }

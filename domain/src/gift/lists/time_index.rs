@@ -28,12 +28,12 @@ pub(crate) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
 
 /// Indexes a gift under its current send time.
 pub(crate) fn add(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_level_3() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
+    if cx.has_feature_level_3() { cx.put(&key(cx.namespace(), gift), &gift.send_at) } else { Ok(()) }
 }
 
 /// Removes a gift from the index.
 pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if cx.has_level_3() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
+    if cx.has_feature_level_3() { cx.delete(&key(cx.namespace(), gift)) } else { Ok(()) }
 }
 
 /// Changes the send time of a gift, and its place in the index.

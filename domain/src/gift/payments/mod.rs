@@ -2,5 +2,5 @@
 //! through which the shared `payment` module reads and updates the gift.
 
 pub(crate) mod operator;
-pub(crate) mod owner;
+pub(crate) mod payment_hooks;
 pub(crate) mod refund;

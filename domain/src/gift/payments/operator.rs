@@ -21,7 +21,7 @@ fn get_gift(cx: &Context, id: &str) -> Result<Gift, DomainError> {
 
 /// Returns whether the gift was reserved so long ago that its payment should have a result.
 pub(crate) fn is_stalled(cx: &Context, id: &str) -> Result<bool, DomainError> {
-    Ok(cx.now() >= Timestamp::from_millis(get_gift(cx, id)?.created).after(STALLED_AFTER))
+    Ok(cx.now() >= Timestamp::from_millis(get_gift(cx, id)?.created_at).after(STALLED_AFTER))
 }
 
 /// Returns whether the gift is on the review list.
@@ -30,7 +30,7 @@ pub(crate) fn needs_review(cx: &Context, id: &str) -> Result<bool, DomainError> 
 }
 
 /// Returns the answer to a request that was already applied.
-pub(crate) fn duplicate_answer(
+pub(crate) fn answer_if_duplicate(
     cx: &Context,
     id: &str,
     request: &IdempotentRequest,

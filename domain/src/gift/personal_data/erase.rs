@@ -74,7 +74,7 @@ pub(crate) fn erase_sender_from_gifts(cx: &mut Context, sender: &str, before: u6
 fn mark_sender_erased(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     gift.sender_erased = true;
     // From feature level 4 on, `save` removes the sender's data.
-    if gift.state().is_held_by_recipient() && !cx.has_level_4() {
+    if gift.state().is_held_by_recipient() && !cx.has_feature_level_4() {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
     Ok(())

@@ -15,7 +15,7 @@ const RECEIVED_CURSOR_PREFIX: &str = "to:";
 /// A person to erase. An id or an address matches senders and recipients alike.
 ///
 /// It has no `Debug`, so that an address cannot reach a log.
-pub enum PersonToErase {
+pub enum PersonIdentifier {
     /// The id of the person in the calling application.
     Id(String),
     /// Like `Id`, but only as a recipient. When a user is erased, a separate command handles the gifts that the user
@@ -28,14 +28,14 @@ pub enum PersonToErase {
     Kakao(String, Option<String>),
 }
 
-impl PersonToErase {
+impl PersonIdentifier {
     /// Returns whether a sender or a recipient is this person.
     pub fn matches(&self, party: &Party) -> bool {
         match self {
-            PersonToErase::Id(id) | PersonToErase::RecipientId(id) => party.id == *id,
-            PersonToErase::Phone(phone) => phones_of(party).any(|number| number == *phone),
-            PersonToErase::Email(email) => party.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
-            PersonToErase::Kakao(id, address) => {
+            PersonIdentifier::Id(id) | PersonIdentifier::RecipientId(id) => party.id == *id,
+            PersonIdentifier::Phone(phone) => phones_of(party).any(|number| number == *phone),
+            PersonIdentifier::Email(email) => party.email.trim_start_matches("mailto:").eq_ignore_ascii_case(email),
+            PersonIdentifier::Kakao(id, address) => {
                 let phone = kakao_phone(address.as_ref().unwrap_or(id));
                 let has_phone = phones_of(party).any(|number| Some(number) == phone);
                 party.kakao == *id || address.as_ref() == Some(&party.kakao) || has_phone
@@ -55,7 +55,7 @@ impl PersonToErase {
         let mut prefix = "";
         // Each examined gift id, with its gift if that is a match. The other ids only advance the cursor.
         let examined: Vec<(String, Option<Gift>)> = match self {
-            PersonToErase::Id(id) => {
+            PersonIdentifier::Id(id) => {
                 let received_after = after.strip_prefix(RECEIVED_CURSOR_PREFIX);
                 if received_after.is_none() {
                     gifts = list_by_sender(rows, namespace, id, after.parse().unwrap_or_default(), ERASE_GIFTS_MAX)?;
@@ -69,10 +69,10 @@ impl PersonToErase {
                 let has_other_sender = |gift: &Gift| gift.sender().id != *id;
                 received.into_iter().map(|(gift_id, gift)| (gift_id, gift.filter(has_other_sender))).collect()
             }
-            PersonToErase::RecipientId(id) => list_by_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
+            PersonIdentifier::RecipientId(id) => list_by_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
             // Support's search by phone number is the same query.
-            PersonToErase::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
-            PersonToErase::Email(_) | PersonToErase::Kakao(..) => {
+            PersonIdentifier::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
+            PersonIdentifier::Email(_) | PersonIdentifier::Kakao(..) => {
                 // These addresses have no index, so every gift is read. The person may be its recipient (`true`) or its
                 // sender (`false`).
                 let has_person = |gift: &Gift| self.is_party_of(gift, true) || self.is_party_of(gift, false);
@@ -98,14 +98,14 @@ impl PersonToErase {
     ) -> Result<Erase, StoreError> {
         // An erasure before feature level 3 did not clear `reservation_fingerprint`, the hash of the request that
         // created the gift, so such an erasure must be repeated.
-        let is_marked = |gift: &Gift| {
+        let is_erased = |gift: &Gift| {
             if as_recipient { gift.recipient_erased } else { gift.sender_erased && gift.reservation_fingerprint == 0 }
         };
         let mut gifts = Vec::new();
         for Gift { id, .. } in candidates {
-            let unmarked =
-                get(rows, namespace, id)?.filter(|gift| self.is_party_of(gift, as_recipient) && !is_marked(gift));
-            gifts.extend(unmarked.map(|gift| GiftVersion { id: gift.id, version: gift.version }));
+            let gift_to_erase =
+                get(rows, namespace, id)?.filter(|gift| self.is_party_of(gift, as_recipient) && !is_erased(gift));
+            gifts.extend(gift_to_erase.map(|gift| GiftVersion { id: gift.id, version: gift.version }));
         }
         Ok(Erase { as_recipient, gifts })
     }
@@ -113,7 +113,7 @@ impl PersonToErase {
     fn is_party_of(&self, gift: &Gift, as_recipient: bool) -> bool {
         match as_recipient {
             true => self.matches(gift.recipient()),
-            false => !matches!(self, PersonToErase::RecipientId(_)) && self.matches(gift.sender()),
+            false => !matches!(self, PersonIdentifier::RecipientId(_)) && self.matches(gift.sender()),
         }
     }
 }

@@ -13,9 +13,9 @@ use crate::base::context::Context;
 
 /// The business of [`PrivacyCommand`]. It answers whether the command is complete.
 #[derive(Clone, Copy, Debug)]
-pub struct Privacy;
+pub struct GiftPrivacyBusiness;
 
-/// A command of [`Privacy`].
+/// A command of [`GiftPrivacyBusiness`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PrivacyCommand {
     #[prost(oneof = "PrivacyAction", tags = "1, 2, 3")]
@@ -36,7 +36,7 @@ pub enum PrivacyAction {
     Erase(Erase),
 }
 
-impl Business for Privacy {
+impl Business for GiftPrivacyBusiness {
     const NUMBER: u32 = 9;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = PrivacyCommand;

@@ -87,7 +87,7 @@ impl Gift {
             sender: _, recipient: _, message: _, events: _, reservation_fingerprint: _,
             // No personal data.
             id: _, product: _, send_at: _, send_at_local: _, state: _, secrets: _, expires_at: _, remind_at: _, transferred: _,
-            recent_requests: _, version: _, created_generation: _, created: _, send_trigger_id: _, lifetime_timer_id: _, holder_number: _,
+            recent_requests: _, version: _, created_generation: _, created_at: _, send_trigger_id: _, lifetime_timer_id: _, holder_number: _,
             shop: _, next_reminder_index: _, is_cancel_requested: _, has_failed_unpaid: _, is_link_undelivered: _, sender_erased: _,
             restored_at: _, recipient_erased: _, former_recipient_erased: _, resent_at: _, has_link_arrived: _, restore_marks: _,
             redemption: _,
@@ -112,7 +112,7 @@ impl Gift {
 
 /// Overwrites the erased people whom a gift no longer needs, in `gift` and in its other rows. The caller writes it.
 pub(crate) fn remove_erased_people(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !cx.has_level_4() {
+    if !cx.has_feature_level_4() {
         return remove_erased_people_before_level_4(cx, gift);
     }
     let before = gift.clone();
@@ -131,7 +131,7 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
     if gift.sender_erased {
         phone_index::change_parties(cx, gift, Gift::erase_sender)?;
     }
-    if cx.has_level_3() {
+    if cx.has_feature_level_3() {
         phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().without_personal_data());
@@ -144,7 +144,7 @@ pub(crate) fn replace_recipient(cx: &mut Context, gift: &mut Gift, new_recipient
     let is_replaced = *gift.recipient() != new_recipient;
     let may_be_same = may_be_same_person(gift.recipient(), &new_recipient);
     phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(new_recipient))?;
-    if !is_replaced || !cx.has_level_4() {
+    if !is_replaced || !cx.has_feature_level_4() {
         return Ok(());
     }
     gift.clear_send_errors();
@@ -185,7 +185,7 @@ pub(crate) fn upgrade_to_level_4(cx: &mut Context, gift: &mut Gift) -> Result<bo
 
 /// Redacts a new dead letter of a gift, whose payload or error may name a person who was erased or replaced.
 pub(crate) fn redact_new_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.has_level_4()
+    if cx.has_feature_level_4()
         && let Some(gift) = get(cx, cx.namespace(), id)?
         && redact_related_rows(cx, &gift)?
         && gift.has_erased_party()
@@ -198,7 +198,7 @@ pub(crate) fn redact_new_dead_letter(cx: &mut Context, id: &str) -> Result<(), D
 /// Removes the notifications of a gift whose unpaid reservation is about to be deleted. No later erasure could find
 /// them.
 pub(crate) fn before_deleting_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         notification::delete_all(cx, id)?;
     }
     cx.request_scrub()

@@ -54,7 +54,7 @@ pub struct GiftToDelete {
 impl Gift {
     /// Returns whether the gift has ended, needs no review, and has had no event for this many days.
     pub fn is_past_retention(&self, keep_days: u32, now: Timestamp) -> bool {
-        let last_event = self.events.last().map_or(self.created, |event| event.at);
+        let last_event = self.events.last().map_or(self.created_at, |event| event.at);
         let kept_until = last_event.saturating_add(u64::from(keep_days) * DAY_MS);
         self.has_ended() && !self.needs_review && kept_until <= now.as_millis()
     }
@@ -175,7 +175,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
         }
     }
     notification::delete_all(cx, &gift.id)?;
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         // The send trigger's error may quote the recipient's address, and without the gift no later erasure could find
         // it.
         cx.drop_dead_letter(&gift.send_trigger_id)?;

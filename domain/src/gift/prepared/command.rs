@@ -7,12 +7,12 @@ use crate::notification::Channel;
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     #[prost(message, repeated, tag = "1")]
-    pub prepare: Vec<Prepare>,
+    pub gifts_to_prepare: Vec<Prepare>,
     #[prost(message, repeated, tag = "2")]
-    pub begin: Vec<BeginFirstTurn>,
+    pub turns_to_begin: Vec<BeginFirstTurn>,
     /// The ids of sent gifts to settle: their prepared row is merged into the gift's own row.
     #[prost(string, repeated, tag = "3")]
-    pub settle: Vec<String>,
+    pub gift_ids_to_settle: Vec<String>,
 }
 
 /// Prepares a RESERVED gift that is not due yet.

@@ -40,13 +40,13 @@ use crate::base::keys;
 use crate::base::refusal::Refusal;
 
 /// The most gifts in one list of a [`Command`].
-pub const GIFTS_MAX: usize = 100;
+pub const BATCH_GIFTS_MAX: usize = 100;
 /// The most triggers that settling a gift schedules: its timer, its delivery check, a notification and an event.
 pub(crate) const SETTLE_TRIGGERS_MAX: usize = 4;
 
 /// The business of prepared gifts.
 #[derive(Clone, Copy, Debug)]
-pub struct Preparation;
+pub struct PreparedGiftBusiness;
 
 /// The answer to a [`Command`].
 #[derive(Clone, PartialEq, prost::Message)]
@@ -78,21 +78,23 @@ impl GrantedTurn {
     }
 }
 
-impl Business for Preparation {
+impl Business for PreparedGiftBusiness {
     const NUMBER: u32 = 12;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Answer;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
-        if command.prepare.len().max(command.begin.len()).max(command.settle.len()) > GIFTS_MAX {
-            return Err(Refusal::invalid("gifts", format!("at most {GIFTS_MAX}")).into());
+        if command.gifts_to_prepare.len().max(command.turns_to_begin.len()).max(command.gift_ids_to_settle.len())
+            > BATCH_GIFTS_MAX
+        {
+            return Err(Refusal::invalid("gifts", format!("at most {BATCH_GIFTS_MAX}")).into());
         }
-        for prepare in command.prepare {
+        for prepare in command.gifts_to_prepare {
             transitions::prepare(cx, prepare)?;
         }
-        let mut granted = Vec::with_capacity(command.begin.len());
-        for (index, begin) in (0..).zip(command.begin) {
+        let mut granted = Vec::with_capacity(command.turns_to_begin.len());
+        for (index, begin) in (0..).zip(command.turns_to_begin) {
             granted.extend(transitions::begin(cx, begin)?.map(|row| GrantedTurn {
                 request_index: index,
                 channel: row.channel,
@@ -100,18 +102,18 @@ impl Business for Preparation {
                 link: row.secrets.and_then(|secrets| secrets.link),
             }));
         }
-        for id in &command.settle {
+        for id in &command.gift_ids_to_settle {
             transitions::settle_if_sent(cx, id)?;
         }
         Ok(CommandOutcome::applied(Answer { granted }))
     }
 
     fn extra_trigger_count(command: &Command) -> usize {
-        command.settle.len() * SETTLE_TRIGGERS_MAX
+        command.gift_ids_to_settle.len() * SETTLE_TRIGGERS_MAX
     }
 
     fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
-        for Prepare { gift_id: gift, secrets } in &command.prepare {
+        for Prepare { gift_id: gift, secrets } in &command.gifts_to_prepare {
             prefetch_key(keys::gift(namespace, gift));
             prefetch_key(keys::prepared_gift(namespace, gift));
             if let Some((link, code)) = secrets.as_ref().and_then(GiftSecrets::link_and_code) {
@@ -119,10 +121,10 @@ impl Business for Preparation {
                 prefetch_key(keys::gift_of_code(namespace, &code.hash));
             }
         }
-        for begin in &command.begin {
+        for begin in &command.turns_to_begin {
             prefetch_key(keys::prepared_gift(namespace, &begin.gift_id));
         }
-        for gift in &command.settle {
+        for gift in &command.gift_ids_to_settle {
             prefetch_key(keys::gift(namespace, gift));
             prefetch_key(keys::prepared_gift(namespace, gift));
             prefetch_key(keys::notifications(namespace, gift));

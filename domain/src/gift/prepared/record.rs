@@ -26,7 +26,7 @@ pub struct PreparedGift {
     pub secrets: Option<GiftSecrets>,
     /// The start of the first turn.
     #[prost(message, optional, tag = "6")]
-    pub begin_entry: Option<LogEntryRef>,
+    pub first_turn_entry: Option<LogEntryRef>,
     /// The expiry and the reminders are set with the turn.
     #[prost(uint64, tag = "7")]
     pub expires_at: u64,
@@ -70,7 +70,7 @@ impl PreparedGift {
 
     /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
     pub(in crate::gift) fn merge_into(self, gift: &mut Gift) {
-        let Some(begun) = self.begin_entry else { return };
+        let Some(begun) = self.first_turn_entry else { return };
         let rejected = self.skipped_channels().map(|channel| skipped_channel_rejection(channel, begun.at)).collect();
         let mut record_transition = |LogEntryRef { at, log_index }: LogEntryRef, state: State, description: String| {
             gift.state = state.into();

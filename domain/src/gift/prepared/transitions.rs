@@ -18,7 +18,7 @@ use crate::ledger::{self, Account};
 use crate::notification::Channel;
 
 fn load_prepared_row(cx: &Context, id: &str) -> Result<Option<PreparedGift>, DomainError> {
-    Ok(if cx.has_level_3() { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
+    Ok(if cx.has_feature_level_3() { PreparedGift::get(cx, cx.namespace(), id)? } else { None })
 }
 
 /// Stores the small row with the gift's link and code. Does nothing if the gift cannot be prepared.
@@ -43,12 +43,13 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
 /// Begins the first turn, and returns the new row. Returns `None` if the gift cannot get its turn in this way.
 pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
     let Some(mut row) = load_prepared_row(cx, &command.gift_id)? else { return Ok(None) };
-    let is_ready =
-        row.begin_entry.is_none() && row.version == command.expected_version && row.send_at <= cx.now().as_millis();
+    let is_ready = row.first_turn_entry.is_none()
+        && row.version == command.expected_version
+        && row.send_at <= cx.now().as_millis();
     if !is_ready || validate::check_expiry_and_reminders(cx, command.expires_at, &command.remind_at).is_err() {
         return Ok(None);
     }
-    if cx.has_level_4() {
+    if cx.has_feature_level_4() {
         row.nonce = command.nonce;
         if !command.skipped_channels.is_empty() {
             row.channel = command.channel;
@@ -59,7 +60,7 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
     if injected_bugs::is_enabled(Bug::GrantsUnloggedTurn) {
         return Ok(Some(row));
     }
-    row.begin_entry = Some(current_entry(cx));
+    row.first_turn_entry = Some(current_entry(cx));
     row.expires_at = command.expires_at;
     row.remind_at = command.remind_at;
     // The gift's money moves through three ledger accounts: paid but not sent, being sent, and delivered.
@@ -70,7 +71,8 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
 
 /// Records that the first turn of a prepared gift has sent it. Returns false if the report is about anything else.
 pub(crate) fn record_sent(cx: &mut Context, report: &ReportSent) -> Result<bool, DomainError> {
-    let is_in_turn = |row: &PreparedGift| row.begin_entry.is_some() && row.sent_entry.is_none() && report.round == 1;
+    let is_in_turn =
+        |row: &PreparedGift| row.first_turn_entry.is_some() && row.sent_entry.is_none() && report.round == 1;
     let Some(mut row) = load_prepared_row(cx, &report.gift)?.filter(is_in_turn) else { return Ok(false) };
     row.sent_entry = Some(current_entry(cx));
     row.channel = report.channel().into();
@@ -112,7 +114,7 @@ pub(in crate::gift) fn settle(cx: &mut Context, gift: &mut Gift) -> Result<(), D
 
 fn merge_into_gift(cx: &mut Context, gift: &mut Gift, row: PreparedGift) -> Result<(), DomainError> {
     cx.delete(&keys::prepared_gift(cx.namespace(), &gift.id))?;
-    if row.begin_entry.is_none() {
+    if row.first_turn_entry.is_none() {
         return secrets::remove_from_indexes(cx, row.secrets.as_ref().unwrap_or(&GiftSecrets::default()));
     }
     row.merge_into(gift);

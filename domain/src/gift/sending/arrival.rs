@@ -20,7 +20,7 @@ pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected b
 /// Records that the current holder has the link.
 pub(crate) fn mark_arrived(cx: &Context, gift: &mut Gift) {
     // The flag is stored only from feature level 4 on.
-    gift.has_link_arrived = cx.has_level_4();
+    gift.has_link_arrived = cx.has_feature_level_4();
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
@@ -30,7 +30,7 @@ pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
         gift.state() == State::Accepted
             && (gift.holder_number == 1 || events_of_current_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
     };
-    cx.has_level_4() && (gift.has_link_arrived || has_accepted())
+    cx.has_feature_level_4() && (gift.has_link_arrived || has_accepted())
 }
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
@@ -47,7 +47,7 @@ pub(crate) fn is_possible(cx: &Context, gift: &Gift) -> Result<bool, DomainError
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
 fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainError> {
-    if !cx.has_level_4() {
+    if !cx.has_feature_level_4() {
         return Ok(0);
     }
     let original = gift.original_message();

@@ -39,7 +39,7 @@ pub(crate) fn apply_notification_result(
 /// Updates the gift after a notification with its link was sent or became obsolete.
 fn after_link_notification(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
     let delivers_gift = notification.news().delivers_gift();
-    if !delivers_gift && !cx.has_level_2() {
+    if !delivers_gift && !cx.has_feature_level_2() {
         return Ok(());
     }
     let Some(mut gift) = load(cx, id)? else { return Ok(()) };
@@ -47,10 +47,10 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     // that the notification names no holder.
     let sent_current_link = notification.status() == NotificationStatus::Sent
         && (notification.holder_number == 0 || notification.holder_number == gift.holder_number);
-    if cx.has_level_2() && !sent_current_link {
+    if cx.has_feature_level_2() && !sent_current_link {
         return Ok(());
     }
-    if undelivered::clear_mark(cx, &mut gift)? {
+    if undelivered::clear_review_mark(cx, &mut gift)? {
         save(cx, &mut gift)?;
     }
     if delivers_gift {
@@ -67,14 +67,14 @@ pub(crate) fn apply_report(
     gift: Gift,
     command: &ResolveSend,
 ) -> Result<CommandOutcome<Gift>, DomainError> {
-    if cx.has_level_3() && command.check_result() == SendCheckResult::Nothing {
+    if cx.has_feature_level_3() && command.check_result() == SendCheckResult::Unknown {
         return handle_unconfirmed(cx, gift, &command.provider_id);
     }
-    if cx.has_level_4() && command.check_result() == SendCheckResult::Sent {
+    if cx.has_feature_level_4() && command.check_result() == SendCheckResult::Sent {
         return handle_delivered(cx, gift, &command.provider_id);
     }
     let has_failed = command.check_result() == SendCheckResult::NotSent && !command.provider_id.is_empty();
-    if !cx.has_level_2() || !has_failed || !gift.state().is_held_by_recipient() {
+    if !cx.has_feature_level_2() || !has_failed || !gift.state().is_held_by_recipient() {
         return Ok(CommandOutcome::replayed(gift));
     }
     handle_failed(cx, gift, command)
@@ -128,14 +128,14 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     add_event(cx, &mut gift, description);
     save(cx, &mut gift)?;
     if !has_next_channel {
-        gift = undelivered::mark(cx, &gift.id)?;
+        gift = undelivered::mark_for_review(cx, &gift.id)?;
     }
     Ok(CommandOutcome::applied(gift))
 }
 
 /// Records an error of the provider account as an outage. Returns whether the failed channels may be tried again.
 fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
-    if !cx.has_level_5() || !report.is_account_error || !gift.is_valid_at(cx.now()) {
+    if !cx.has_feature_level_5() || !report.is_account_error || !gift.is_valid_at(cx.now()) {
         return false;
     }
     let now = cx.now().as_millis();
@@ -159,7 +159,7 @@ fn handle_delivered(cx: &mut Context, mut gift: Gift, provider_id: &str) -> Resu
         return Ok(CommandOutcome::replayed(gift));
     }
     arrival::mark_arrived(cx, &mut gift);
-    undelivered::clear_mark(cx, &mut gift)?;
+    undelivered::clear_review_mark(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
@@ -189,5 +189,5 @@ fn handle_unconfirmed(
     }
     add_event(cx, &mut gift, arrival::UNCONFIRMED_EVENT);
     save(cx, &mut gift)?;
-    Ok(CommandOutcome::applied(undelivered::mark(cx, &gift.id)?))
+    Ok(CommandOutcome::applied(undelivered::mark_for_review(cx, &gift.id)?))
 }

@@ -32,8 +32,8 @@ pub(super) fn apply_mail_report(
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
         // After a restore from a backup, this report proves nothing: the lost cluster may have sent the gift.
         SendCheckResult::NotSent if gift.restored_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
-        // `Nothing` means that the result is still unknown.
-        SendCheckResult::NotSent | SendCheckResult::Nothing => return Ok(CommandOutcome::replayed(gift)),
+        // `Unknown` means that the result is still unknown.
+        SendCheckResult::NotSent | SendCheckResult::Unknown => return Ok(CommandOutcome::replayed(gift)),
     }
     Ok(CommandOutcome::applied(gift))
 }
@@ -57,7 +57,7 @@ fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), Domai
 
 /// Records a gift in SEND_UNKNOWN as sent, because its recipient uses the link.
 pub(crate) fn handle_link_used(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    if !cx.has_level_5() || gift.state() != State::SendUnknown {
+    if !cx.has_feature_level_5() || gift.state() != State::SendUnknown {
         return Ok(());
     }
     let channel = gift.send_progress.as_ref().map_or(Channel::Unspecified, SendProgress::channel_of_attempt);

@@ -49,7 +49,7 @@ pub(super) fn mark_sent(
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     end_review(cx, gift)?;
     // 0 is the index of the first reminder.
-    timers::schedule_lifetime_timer(cx, gift, 0)?;
+    timers::schedule_reminder_or_expiry(cx, gift, 0)?;
     let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()) else {
         return Ok(());
     };
@@ -99,7 +99,11 @@ pub(super) fn fail_and_refund(cx: &mut Context, gift: &mut Gift, reason: &str) -
 }
 
 pub(crate) fn count_send_outcome(cx: &mut Context, state: State) -> Result<(), DomainError> {
-    if cx.has_level_2() { cx.add_to_counter(&keys::send_outcomes(cx.namespace(), state.name()), 1) } else { Ok(()) }
+    if cx.has_feature_level_2() {
+        cx.add_to_counter(&keys::send_outcomes(cx.namespace(), state.name()), 1)
+    } else {
+        Ok(())
+    }
 }
 
 /// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.

@@ -16,7 +16,7 @@ use crate::notification::Channel;
 pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = find(cx, &command.gift)?;
     // Only an executor's report on its own e-mail has a nonce.
-    if cx.has_level_5() && command.nonce != 0 {
+    if cx.has_feature_level_5() && command.nonce != 0 {
         return evidence::apply_mail_report(cx, gift, command);
     }
     if gift.state() != State::SendUnknown {
@@ -42,12 +42,12 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Com
             );
             fail_and_refund(cx, &mut gift, "it was not sent")?;
         }
-        SendCheckResult::Nothing => {
+        SendCheckResult::Unknown => {
             const REVIEW_REASON: &str = "nobody knows whether it was sent";
             // `trouble` is the stored reason for a failure or review. Requesting the review overwrites it.
             let cause = gift.trouble;
             gift = request_review(cx, &command.gift, REVIEW_REASON)?;
-            if cx.has_level_4() && !cause.is_empty() {
+            if cx.has_feature_level_4() && !cause.is_empty() {
                 // The operator needs to know where to look.
                 gift.trouble = if cause.starts_with(REVIEW_REASON) {
                     cause

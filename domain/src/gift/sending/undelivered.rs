@@ -32,14 +32,14 @@ pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str, notification: &Noti
         holder => holder == gift.holder_number,
     };
     if gift.state().is_held_by_recipient() && is_for_current_holder {
-        mark(cx, id)?;
+        mark_for_review(cx, id)?;
     }
     Ok(())
 }
 
 /// Marks the gift's link as undelivered, which needs manual review.
-pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
-    if !cx.has_level_2() {
+pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
+    if !cx.has_feature_level_2() {
         return request_review(cx, id, REVIEW_REASON);
     }
     let mut stored_gift = find(cx, id)?;
@@ -55,7 +55,7 @@ pub(crate) fn mark(cx: &mut Context, id: &str) -> Result<Gift, DomainError> {
 }
 
 /// Clears the mark, and returns whether it was set. Other review reasons stay.
-pub(crate) fn clear_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
+pub(crate) fn clear_review_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
     let was_marked = is_marked(gift);
     gift.is_link_undelivered = false;
     if gift.needs_review && gift.trouble == REVIEW_REASON {
@@ -67,13 +67,13 @@ pub(crate) fn clear_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, Doma
 
 /// Clears the mark that an earlier release put on a gift that had arrived, and returns whether it did.
 pub(crate) fn clear_mark_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    Ok(arrival::is_proven(cx, gift) && clear_mark(cx, gift)?)
+    Ok(arrival::is_proven(cx, gift) && clear_review_mark(cx, gift)?)
 }
 
 /// Clears every review reason except an undelivered link.
 pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     clear_mark_if_arrived(cx, gift)?;
-    if cx.has_level_2() && is_marked(gift) {
+    if cx.has_feature_level_2() && is_marked(gift) {
         REVIEW_REASON.clone_into(&mut gift.trouble);
         return Ok(());
     }

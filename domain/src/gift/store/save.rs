@@ -20,7 +20,7 @@ pub(crate) fn save(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
 /// informs the seller.
 pub(crate) fn save_keeping_version(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.has_erased_party() {
-        if cx.has_level_3() {
+        if cx.has_feature_level_3() {
             // The fingerprint is an unkeyed hash of the request that reserved the gift. Hashing that request with every
             // possible phone number would reveal the erased one.
             gift.reservation_fingerprint = 0;

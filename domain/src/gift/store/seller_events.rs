@@ -47,7 +47,7 @@ pub(super) fn schedule_change_event(cx: &mut Context, gift: &Gift) -> Result<(),
         shop: &gift.shop,
         version: gift.version.to_string(),
     })?;
-    event::schedule(cx, SellerEvent { name, subject: &gift.id, purpose: Purpose::GiftEvent, topic, payload })
+    event::schedule(cx, SellerEvent { name, subject: &gift.id, purpose: Purpose::GiftOrSaleEvent, topic, payload })
 }
 
 fn event_name(before: &Gift, after: &Gift) -> Option<&'static str> {

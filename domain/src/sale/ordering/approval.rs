@@ -21,7 +21,12 @@ const REASON_CHARS_MAX: usize = 256;
 
 /// Schedules the request for approval of a new order. An order without a price gets its vouchers now, because no
 /// payment command will bring their codes. Their expiry is 0 until the approval.
-pub(crate) fn request(cx: &mut Context, order: &mut Order, item: &Item, codes: Vec<Secret>) -> Result<(), DomainError> {
+pub(crate) fn schedule_request(
+    cx: &mut Context,
+    order: &mut Order,
+    item: &Item,
+    codes: Vec<Secret>,
+) -> Result<(), DomainError> {
     if order.price_won == 0 {
         order.vouchers = voucher::issue(cx, order, codes, 0)?;
     }

@@ -52,11 +52,11 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
     for &(unit, won) in &quote.unit_refunds {
         let voucher = &mut order.vouchers[unit];
         voucher.revoked_at = cx.now().as_millis();
-        if cx.has_level_3() {
+        if cx.has_feature_level_3() {
             voucher.refunded_won += won;
         }
         // A unit of which anything was used cannot be sold again, and counts toward its user's limit.
-        if !cx.has_level_3() || !voucher.is_used() {
+        if !cx.has_feature_level_3() || !voucher.is_used() {
             freed_units.push(unit);
         }
     }

@@ -23,15 +23,15 @@ use crate::sale::waiting_line::line;
 /// Holds the units of a new order, and schedules the end of the hold.
 pub(crate) fn begin(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
     add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
-    occupy_seats_and_index(cx, order)?;
+    occupy_seats_and_index_hold(cx, order)?;
     let end = Kind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
     timer::schedule(cx, &order.qualified_id(), Purpose::EndOrderHold, order.expires_at, end)?;
     seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
 /// Occupies the order's seats, and adds it to the index of holds by deadline.
-pub(crate) fn occupy_seats_and_index(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
-    seats::occupy(cx, order)?;
+pub(crate) fn occupy_seats_and_index_hold(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+    seats::write_seat_rows(cx, order)?;
     cx.put_raw(&index_key(cx.namespace(), order), &[])
 }
 

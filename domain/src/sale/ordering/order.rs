@@ -165,7 +165,7 @@ fn live_order_id(
     let is_live = |order: &Order| {
         (&order.sale, &order.user) == (&command.sale, &command.user)
             && (order.storage_name() == item.storage_name()
-                || item.other_storage_names.iter().any(|pool| *pool == order.storage_name()))
+                || item.other_storage_names.iter().any(|storage_name| *storage_name == order.storage_name()))
             && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
     };
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.newest_order_id))?;
@@ -259,7 +259,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         state: if is_pending { OrderState::Pending } else { OrderState::Completed }.into(),
         price_won: if has_price { item.price_won * u64::from(units) } else { 0 },
         expires_at: if is_pending { now.after(hold_duration).as_millis() } else { 0 },
-        placed: now.as_millis(),
+        placed_at: now.as_millis(),
         log_index: cx.log_index(),
         number: counts.orders,
         created_generation: cx.generation().number(),
@@ -279,11 +279,11 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         }
         holds::begin(cx, &mut order, &item)?;
         if awaits_approval {
-            approval::request(cx, &mut order, &item, codes)?;
+            approval::schedule_request(cx, &mut order, &item, codes)?;
         }
     } else {
         order.vouchers = voucher::issue(cx, &order, codes, item.voucher_expiry(now))?;
-        seats::occupy(cx, &order)?;
+        seats::write_seat_rows(cx, &order)?;
         seller_events::schedule(cx, &order, &item.topic, OrderChange::NewState)?;
         if close_when_sold_out {
             sold_out::close_if_last_order(cx, &order)?;
@@ -303,7 +303,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
 
 /// Returns the answer to a duplicate: the current order, with the log index and time of the first request.
 fn duplicate_answer(order: Order) -> CommandOutcome<Answer> {
-    OriginalLogEntry::new(order.log_index, order.placed).replayed_outcome(Answer::with_order(order))
+    OriginalLogEntry::new(order.log_index, order.placed_at).replayed_outcome(Answer::with_order(order))
 }
 
 pub(crate) fn prefetch_keys(command: &PlaceOrder, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {

@@ -48,7 +48,7 @@ impl OrderState {
     }
 
     /// Returns whether `to` can follow this state.
-    pub fn leads_to(self, to: OrderState) -> bool {
+    pub fn can_become(self, to: OrderState) -> bool {
         use OrderState::{Cancelled, Completed, Failed, Pending, Refunded};
         matches!((self, to), (Pending, Completed | Failed | Cancelled) | (Completed, Cancelled) | (Cancelled, Refunded))
     }
@@ -72,7 +72,7 @@ pub struct Order {
     pub state: i32,
     /// The time at which it was placed, in replicated time.
     #[prost(uint64, tag = "7")]
-    pub placed: u64,
+    pub placed_at: u64,
     /// The log entry that placed it.
     #[prost(uint64, tag = "8")]
     pub log_index: u64,
@@ -177,14 +177,14 @@ impl Order {
     }
 
     /// Returns whether its show waits for a new date. Always false below feature level 4.
-    pub fn is_postponed(&self, feature_level: u32) -> bool {
+    pub fn is_show_postponed(&self, feature_level: u32) -> bool {
         feature_level >= LEVEL_0_4 && self.terms.as_ref().is_some_and(RefundTerms::is_postponed)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.
     pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, feature_level: u32) -> VoucherState {
         match voucher.state(now) {
-            VoucherState::Expired if self.is_postponed(feature_level) => VoucherState::Issued,
+            VoucherState::Expired if self.is_show_postponed(feature_level) => VoucherState::Issued,
             state => state,
         }
     }

@@ -24,7 +24,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     let payment_id = order.qualified_id();
     if let Some(existing) = payment::get(cx, cx.namespace(), &payment_id)? {
         let is_same_key = existing.payment_key == authorization.payment_key;
-        if cx.has_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
+        if cx.has_feature_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
             return Err(
                 Refusal::invalid("amount_won", format!("the price of the order, {}", existing.amount_won)).into()
             );
@@ -68,7 +68,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     holds::remove_from_deadline_index(cx, &order)?;
     order.paying_since = now.as_millis();
     // With `paying_since` set, the reservation of the seats no longer expires.
-    seats::occupy(cx, &order)?;
+    seats::write_seat_rows(cx, &order)?;
     transition::update_counts(cx, &order, |counts| counts.paying += 1)?;
     add_event(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;

@@ -77,7 +77,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         add_event(cx, &mut order, "the provider was not reached");
         match order.state_at(cx.now()) {
             OrderState::Failed => holds::abandon_order(cx, &mut order, OrderState::Failed, "not paid in time")?,
-            _ => holds::occupy_seats_and_index(cx, &order)?,
+            _ => holds::occupy_seats_and_index_hold(cx, &order)?,
         }
         save(cx, &mut order)
     }
@@ -103,7 +103,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<(), DomainError> {
         let mut order = find_by_payment(cx, id)?;
         // `attention` marks an order for manual review. Alert the operators once, with the notice that gifts use.
-        if !order.attention && cx.has_level_5() {
+        if !order.attention && cx.has_feature_level_5() {
             let notice = Notice {
                 gift: id.to_owned(),
                 news: NotificationKind::Attention.into(),
@@ -180,7 +180,7 @@ pub(crate) fn end_review(cx: &mut Context, order: &mut Order) -> Result<(), Doma
 /// may have called the provider. If no executor had received its trigger, the leader would have
 /// [deleted](super::withdrawal) the payment already.
 pub(crate) fn end_hold(cx: &mut Context, command: &ExpireOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    if cx.has_level_3()
+    if cx.has_feature_level_3()
         && let Some(payment) = payment::get(cx, cx.namespace(), &subject::of_order(&command.sale, &command.order))?
         && payment.state() == PaymentState::InProgress
         && cx.now().as_millis() >= find_by_payment(cx, &payment.id)?.expires_at

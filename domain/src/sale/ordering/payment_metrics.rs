@@ -10,7 +10,7 @@ use crate::base::{keys, stored};
 use crate::payment::{Outcome, Payment};
 
 /// The most UNKNOWN payments that one query counts.
-const UNKNOWN_MAX: u64 = 100_000;
+const UNKNOWN_PAYMENTS_MAX: u64 = 100_000;
 
 /// A summary of the payments whose result is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<U
         summary.count += 1;
         summary.oldest_started_at =
             summary.oldest_started_at.into_iter().chain(value.try_into().map(u64::from_be_bytes)).min();
-        stored::continue_if(summary.count < UNKNOWN_MAX)
+        stored::continue_if(summary.count < UNKNOWN_PAYMENTS_MAX)
     })?;
     Ok(summary)
 }

@@ -69,10 +69,10 @@ fn quote_completed(
     let mut quote = CancelQuote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
-        let is_card = voucher.value_won > 0 && feature_level >= LEVEL_0_3;
+        let is_gift_card = voucher.value_won > 0 && feature_level >= LEVEL_0_3;
         // A gift card that an operator gave manually has a balance, but no price.
         let full_won =
-            unit_price_won.min(refundable_won).min(if is_card { voucher.balance_won() } else { unit_price_won });
+            unit_price_won.min(refundable_won).min(if is_gift_card { voucher.balance_won() } else { unit_price_won });
         let won = if in_full { full_won } else { unit_refund(order, &terms, unit, unit_price_won, now)?.min(full_won) };
         quote.unit_refunds.push((unit, won));
         quote.fee_won += full_won - won;
@@ -140,7 +140,7 @@ fn unit_refund(
         ));
     }
     let days_since_order =
-        Day::containing(now).0.saturating_sub(Day::containing(Timestamp::from_millis(order.placed)).0);
+        Day::containing(now).0.saturating_sub(Day::containing(Timestamp::from_millis(order.placed_at)).0);
     match (voucher.state(now), &terms.gift_card) {
         (VoucherState::Used, _) => Err(Refusal::with_reason(
             "WRONG_STATE",

@@ -85,6 +85,6 @@ pub(crate) fn schedule_event(
     let subject = subject::of_sale(sale);
     event::schedule(
         cx,
-        SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::GiftEvent, topic: &topic, payload },
+        SellerEvent { name: EVENT_NAME, subject: &subject, purpose: Purpose::GiftOrSaleEvent, topic: &topic, payload },
     )
 }

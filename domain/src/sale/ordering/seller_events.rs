@@ -87,7 +87,7 @@ pub(crate) fn schedule(cx: &mut Context, order: &Order, topic: &str, change: Ord
         return Ok(());
     }
     let event_name = change.event_name(order.state());
-    let payload = encode_order_json(order, cx.has_level_3().then_some(event_name))?;
+    let payload = encode_order_json(order, cx.has_feature_level_3().then_some(event_name))?;
     event::schedule(
         cx,
         SellerEvent { name: event_name, subject: &order.qualified_id(), purpose: Purpose::Notify, topic, payload },
@@ -119,7 +119,7 @@ pub(crate) fn encode_order_json(order: &Order, event_name: Option<&str>) -> Resu
         state: format!("ORDER_STATE_{}", order.state().name()),
         awaits_approval: order.awaits_approval,
         rejection: &order.rejection,
-        placed: event::rfc3339(order.placed),
+        placed: event::rfc3339(order.placed_at),
         number: order.number.to_string(),
         version: order.version.to_string(),
     })

@@ -64,7 +64,7 @@ pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandO
         .iter()
         .flat_map(|item| &item.refused)
         .filter(|rejection| rejections::is_reported_to_seller(&rejection.reason));
-    let closed_count = if cx.has_level_5() { closed_as_sold_out } else { 0 };
+    let closed_count = if cx.has_feature_level_5() { closed_as_sold_out } else { 0 };
     rejections::schedule_event(
         cx,
         &sale,

@@ -60,7 +60,7 @@ pub(crate) fn change_state(
     description: &str,
 ) -> Result<(), DomainError> {
     let from = order.state();
-    if !from.leads_to(to) {
+    if !from.can_become(to) {
         return Err(
             wrong_state_error(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into()
         );
@@ -80,7 +80,7 @@ pub(crate) fn change_state(
     order.state = to.into();
     order.awaits_approval = false;
     if to == OrderState::Completed {
-        seats::occupy(cx, order)?;
+        seats::write_seat_rows(cx, order)?;
         sold_out::close_if_last_order(cx, order)?;
         line::leave_after_completed_order(cx, &order.sale, &order.user)?;
     }

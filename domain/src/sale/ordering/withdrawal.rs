@@ -29,11 +29,11 @@ pub fn find_payment_withdrawal(
     };
     let Some(confirm_trigger) = read::get(rows, namespace, &payment.trigger_id)? else { return Ok(None) };
     let settle = SettlePayment { payment: payment.id, outcome: Outcome::NotReached.into(), ..SettlePayment::default() };
-    let business = stored::encode_command(SettlePayment::NUMBER, &settle).into();
+    let business = stored::encode_command(SettlePayment::COMMAND_FIELD_NUMBER, &settle).into();
     Ok(Some(Withdrawal {
         namespace: namespace.to_owned(),
         id: payment.trigger_id,
         generation: confirm_trigger.generation,
-        business,
+        business_command: business,
     }))
 }

@@ -98,7 +98,7 @@ pub(crate) fn check_free(
 }
 
 /// Writes the seat rows of an order from its current state. All its seats must be its own or free.
-pub(crate) fn occupy(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(crate) fn write_seat_rows(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sold = order.state() == OrderState::Completed;
     let is_being_paid = order.paying_since != 0 && !injected_bugs::is_enabled(Bug::FreesSeatBeingPaid);
     let free_at = if sold || is_being_paid { 0 } else { order.expires_at };

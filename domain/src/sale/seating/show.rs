@@ -58,12 +58,12 @@ fn offer_same_seats(one: &ItemStock, other: &ItemStock) -> bool {
     one.item.as_ref().zip(other.item.as_ref()).is_some_and(|(one, other)| have_same_seats(one, other))
 }
 
-/// Sets `taken_by_other_classes` of all items of a sale.
-pub(crate) fn set_taken_by_other_classes(items: &mut [ItemStock]) {
+/// Sets `taken_by_other_price_classes` of all items of a sale.
+pub(crate) fn set_taken_by_other_price_classes(items: &mut [ItemStock]) {
     for index in 0..items.len() {
         let sharing_items =
             items.iter().enumerate().filter(|(other, item)| *other != index && offer_same_seats(&items[index], item));
-        items[index].taken_by_other_classes =
+        items[index].taken_by_other_price_classes =
             sharing_items.filter_map(|(_, item)| Some(item.counts.as_ref()?.sold_or_held_units())).sum();
     }
 }

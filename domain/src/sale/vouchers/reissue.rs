@@ -19,7 +19,7 @@ use crate::sale::ordering::seller_events::OrderChange;
 use crate::sale::ordering::transition::{self, wrong_state_error};
 
 pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<CommandOutcome<Answer>, DomainError> {
-    if !cx.has_level_4() {
+    if !cx.has_feature_level_4() {
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     if command.request_id.len() != 16 {

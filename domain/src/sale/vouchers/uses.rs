@@ -94,7 +94,7 @@ pub(crate) fn find_request(
 pub(crate) fn push(cx: &mut Context, found: &mut FoundVoucher, new_use: VoucherUse) -> Result<(), DomainError> {
     if found.voucher().uses.len() >= INLINE_USES_MAX {
         let oldest = found.voucher_mut().uses.remove(0);
-        if cx.has_level_3() {
+        if cx.has_feature_level_3() {
             found.voucher_mut().archived_use_count += 1;
             let number = found.voucher().archived_use_count;
             cx.put(&use_key(cx.namespace(), found, number), &oldest)?;

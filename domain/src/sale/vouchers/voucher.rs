@@ -119,7 +119,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     check_expected_item(&found, &command)?;
     let UseVoucher { request_id: request, shop, amount_won, key_id, shop_key, .. } = command;
     let now = cx.now();
-    let key_id = if cx.has_level_3() { key_id } else { String::new() };
+    let key_id = if cx.has_feature_level_3() { key_id } else { String::new() };
     let shop = cx.truncate_text(shop, SHOP_CHARS_MAX);
     let new_use = VoucherUse {
         request_id: request,
@@ -201,7 +201,7 @@ fn check_duplicate_use(
         let expected = format!("another one: this one has spent {} won", original.amount_won);
         return Err(Refusal::invalid("request_id", expected));
     }
-    if !cx.has_level_3() {
+    if !cx.has_feature_level_3() {
         return Ok(());
     }
     if original.shop != repeat.shop || !is_callers_use(original, shop_key) {
@@ -251,7 +251,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
         }
         // The return may have overtaken its use, which must then be rejected. A rejected command stores nothing, so
         // this one succeeds, and the server turns `is_use_unknown` into an error.
-        None if cx.has_level_3() && !command.use_request_id.is_empty() => {
+        None if cx.has_feature_level_3() && !command.use_request_id.is_empty() => {
             allowance.count_return(cx)?;
             uses::record_early_return(cx, &found, &command.use_request_id)?;
             return Ok(CommandOutcome::applied(unknown_use(found)));
@@ -302,7 +302,7 @@ fn save(
     before: CountedUsage,
     change: OrderChange,
 ) -> Result<(), DomainError> {
-    if !cx.has_level_3() {
+    if !cx.has_feature_level_3() {
         return transition::save(cx, &mut found.order);
     }
     found.voucher_mut().is_in_item_counts = true;

@@ -87,18 +87,18 @@ pub(crate) fn admit_skipping_leavers(
     sale: &str,
     is_priority: bool,
     queue: &mut Queue,
-    room: u64,
+    offers_max: u64,
 ) -> Result<u64, DomainError> {
     let mut offers = 0;
     for _ in 0..BLOCKS_PER_COMMAND {
-        if queue.leavers == 0 || offers == room {
-            return Ok(offers + queue.admit(room - offers));
+        if queue.leavers == 0 || offers == offers_max {
+            return Ok(offers + queue.admit(offers_max - offers));
         }
         let first_number = queue.admitted_up_to + 1;
         let leavers_before = queue.leavers;
         let (key, mut block) = load_block(cx, sale, is_priority, first_number)?;
         let last_number = queue.last_number.min((first_number / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
-        while queue.admitted_up_to < last_number && offers < room {
+        while queue.admitted_up_to < last_number && offers < offers_max {
             if block.remove(queue.admitted_up_to + 1) {
                 queue.skip_leaver();
             } else {

@@ -57,7 +57,7 @@ impl LineStatus {
             .as_ref()
             .filter(|place| command.created_generation == 0 || command.created_generation == place.created_generation);
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
-        match (command.what(), place) {
+        match (command.action(), place) {
             (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
             (LineAction::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
             (LineAction::Join, _) => Ok(false),
@@ -101,7 +101,7 @@ impl LineStatus {
     }
 
     fn check_join(&self, now: Timestamp) -> Result<(), Refusal> {
-        let Some(terms) = &self.sale.line else {
+        let Some(settings) = &self.sale.line else {
             return Err(Refusal::with_reason(
                 "WRONG_STATE",
                 "the sale has no waiting line: users can order without one",
@@ -110,11 +110,11 @@ impl LineStatus {
         };
         match self.sale.state(now) {
             State::Closed => Err(self.sale.closed_error()),
-            State::Scheduled if now.as_millis() < terms.opens_at => {
-                let opens = Detail::timestamp("opensAt", terms.opens_at.min(self.sale.opens_at));
+            State::Scheduled if now.as_millis() < settings.opens_at => {
+                let opens = Detail::timestamp("opensAt", settings.opens_at.min(self.sale.opens_at));
                 Err(Refusal::with_reason("NOT_OPEN", "the line is not open yet", [opens]))
             }
-            _ if self.line.waiting_count() >= u64::from(terms.waiting_max) => {
+            _ if self.line.waiting_count() >= u64::from(settings.waiting_max) => {
                 let waiting = self.line.waiting_count();
                 Err(Refusal::with_reason(
                     "LINE_FULL",
@@ -128,19 +128,19 @@ impl LineStatus {
 
     /// Estimates the wait at this position, including the time until the sale opens.
     pub fn estimated_wait_ms(&self, position: u64, now: Timestamp) -> u64 {
-        let terms = line_terms(&self.sale);
+        let settings = line_settings(&self.sale);
         let is_normal = self.place.as_ref().is_some_and(|place| !place.priority);
         let LineCounters { priority, normal, .. } = &self.line;
         let priority_users_ahead = if is_normal { priority.waiting_count() } else { 0 };
         let own_queue = if is_normal { normal } else { priority };
         // A position also counts users who left.
         let users = priority_users_ahead + position.min(own_queue.waiting_count());
-        let room = self.line.free_capacity(terms.active_max);
+        let room = self.line.free_capacity(settings.active_max);
         let until_open = self.sale.opens_at.saturating_sub(now.as_millis());
         if position == 0 {
             0
         } else {
-            until_open + self.line.estimated_wait_ms(&terms, users.saturating_sub(room), now)
+            until_open + self.line.estimated_wait_ms(&settings, users.saturating_sub(room), now)
         }
     }
 
@@ -149,13 +149,13 @@ impl LineStatus {
     }
 }
 
-fn line_terms(sale: &Sale) -> LineSettings {
+fn line_settings(sale: &Sale) -> LineSettings {
     sale.line.clone().unwrap_or(LineSettings::ADMIT_ALL)
 }
 
 fn may_rejoin(sale: &Sale, place: &Place) -> bool {
     place.ends_at < sale.effective_closes_at()
-        && sale.line.as_ref().is_some_and(|terms| place.rejoins < terms.rejoin_max)
+        && sale.line.as_ref().is_some_and(|settings| place.rejoins < settings.rejoin_max)
 }
 
 /// Returns the rejection for a user whose place is not ACTIVE.
@@ -181,7 +181,7 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
     let is_due_to_rejoin = status.is_due_to_rejoin(cx.now());
     let LineStatus { sale, mut line, place } = status;
     let mut place = place.unwrap_or_default();
-    match command.what() {
+    match command.action() {
         LineAction::Join | LineAction::Enter | LineAction::Expire if is_due_to_rejoin => {
             rejoin_or_expire(cx, &sale, &mut line, &mut place)?
         }
@@ -223,7 +223,8 @@ fn join(
         ..Place::default()
     };
     let queue = line.queue_of(former_place);
-    if cx.has_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted_up_to {
+    if cx.has_feature_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted_up_to
+    {
         departures::remove(cx, &command.sale, queue, former_place)?;
         place.number = former_place.number;
     } else {
@@ -233,7 +234,7 @@ fn join(
 }
 
 fn enter(cx: &mut Context, sale: &Sale, line: &mut LineCounters, place: &mut Place) -> Result<(), DomainError> {
-    let terms = line_terms(sale);
+    let settings = line_settings(sale);
     if !line.queue_of(place).take_offer(place.number) {
         // The user's offer has expired. The user moves to the priority queue, to get one of the next offers.
         place.priority = true;
@@ -244,9 +245,9 @@ fn enter(cx: &mut Context, sale: &Sale, line: &mut LineCounters, place: &mut Pla
         }
     }
     place.state = PlaceState::Active.into();
-    place.ends_at = cx.now().as_millis() + terms.active_for;
+    place.ends_at = cx.now().as_millis() + settings.active_for;
     line.active += 1;
-    line.entered += 1;
+    line.entered_total += 1;
     schedule_place_end(cx, sale, place)
 }
 
@@ -254,7 +255,7 @@ fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Resul
     let end = MoveInLine {
         sale: sale.id.clone(),
         user: place.user.clone(),
-        what: LineAction::Expire.into(),
+        action: LineAction::Expire.into(),
         created_generation: place.created_generation,
         priority: false,
     };
@@ -294,12 +295,12 @@ fn end_place(
     place: &mut Place,
     new_state: PlaceState,
 ) -> Result<(), DomainError> {
-    if !place.state().leads_to(new_state) {
+    if !place.state().can_become(new_state) {
         return Ok(());
     }
     if place.state() == PlaceState::Active {
         line.record_active_user_left(cx.now());
-    } else if cx.has_level_3() && line.position(place) > 0 {
+    } else if cx.has_feature_level_3() && line.position(place) > 0 {
         departures::add(cx, sale, line.queue_of(place), place)?;
     } else {
         // Release the user's offer, if there is one. Below feature level 3, a number without an offer stays in its
@@ -337,7 +338,7 @@ fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Res
 /// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
 /// limit of work for one command; the next change of the line, or the next sweep, then continues.
 fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<bool, DomainError> {
-    let mut room = line.free_capacity(line_terms(sale).active_max);
+    let mut room = line.free_capacity(line_settings(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
         room -= departures::admit_skipping_leavers(cx, &sale.id, priority, queue, room)?;
         if queue.waiting_count() > 0 {
@@ -373,7 +374,7 @@ pub(crate) fn extend_place_for_order(cx: &mut Context, order: &Order, mut place:
         let added_ms = order.expires_at.saturating_sub(place.ends_at);
         place.is_extended_by_order = true;
         place.ends_at += added_ms;
-        if cx.has_level_3() {
+        if cx.has_feature_level_3() {
             place.extending_order_id = order.id.clone();
             place.extension_ms = added_ms;
         }

@@ -75,7 +75,7 @@ pub struct LineCounters {
     pub active: u64,
     /// The number of places that have ever been ACTIVE.
     #[prost(uint64, tag = "4")]
-    pub entered: u64,
+    pub entered_total: u64,
     /// The time of the next sweep, which expires old offers; 0: none is scheduled.
     #[prost(uint64, tag = "5")]
     pub offer_expiry_at: u64,
@@ -172,10 +172,10 @@ impl LineCounters {
 
     /// Estimates the time to admit `users` users. It uses the rate of the last minute, but no less than the slowest
     /// rate that the settings allow.
-    pub fn estimated_wait_ms(&self, terms: &LineSettings, users: u64, now: Timestamp) -> u64 {
+    pub fn estimated_wait_ms(&self, settings: &LineSettings, users: u64, now: Timestamp) -> u64 {
         let (this_minute, last_minute) = self.recent_end_counts(now);
         let per_minute = this_minute + last_minute * (MINUTE_MS - now.as_millis() % MINUTE_MS) / MINUTE_MS;
-        let slowest_ms = users * terms.active_for / u64::from(terms.active_max.max(1));
+        let slowest_ms = users * settings.active_for / u64::from(settings.active_max.max(1));
         (users * MINUTE_MS).checked_div(per_minute).map_or(slowest_ms, |recent_ms| recent_ms.min(slowest_ms))
     }
 
@@ -283,14 +283,14 @@ impl PlaceState {
     }
 
     /// Returns whether `to` can follow this state.
-    pub fn leads_to(self, to: PlaceState) -> bool {
+    pub fn can_become(self, to: PlaceState) -> bool {
         use PlaceState::{Active, Completed, Expired, Waiting};
         matches!((self, to), (Waiting, Active | Expired) | (Active, Waiting | Completed | Expired))
     }
 
     /// Returns whether the place has ended or does not exist.
     pub fn is_over(self) -> bool {
-        !self.leads_to(PlaceState::Expired)
+        !self.can_become(PlaceState::Expired)
     }
 }
 

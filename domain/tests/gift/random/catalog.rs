@@ -1,9 +1,10 @@
 //! The names of all commands about gifts. The patterns have no wildcards, so a new command does not compile until it
 //! has a name here. The test then fails until the command succeeds in a run.
 
-use domain::gift::prepared::{self, Preparation};
+use domain::gift::prepared::{self, PreparedGiftBusiness};
 use domain::gift::{
-    GiftReturns, IndexBackfill, Level4Cleanup, Privacy, PrivacyAction, Support, SupportAction, TimeZoneMoves,
+    GiftPrivacyBusiness, GiftReturns, GiftSupportBusiness, IndexBackfill, Level4Cleanup, PrivacyAction, SupportAction,
+    TimeZoneMoves,
 };
 use domain::recovery::{self, Recovery};
 use domain::users::{self, Users};
@@ -74,7 +75,7 @@ names! {
         users::Kind::Block(_) => "Block",
         users::Kind::Erase(()) => "EraseUser",
         users::Kind::EraseGifts(_) => "EraseGifts",
-        users::Kind::EndPass(_) => "EndPass",
+        users::Kind::FinishErasurePass(_) => "EndPass",
     }
     fn of_step(Step) {
         Step::Prepare => "Prepare",
@@ -108,12 +109,20 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
         B::Command::decode(own.command.clone()).expect("a command")
     }
     let step = match own.business {
-        Support::NUMBER => return Some(command::<Support>(own).kind.as_ref().map_or("", of_support)),
-        Privacy::NUMBER => return Some(command::<Privacy>(own).kind.as_ref().map_or("", of_privacy)),
+        GiftSupportBusiness::NUMBER => {
+            return Some(command::<GiftSupportBusiness>(own).kind.as_ref().map_or("", of_support));
+        }
+        GiftPrivacyBusiness::NUMBER => {
+            return Some(command::<GiftPrivacyBusiness>(own).kind.as_ref().map_or("", of_privacy));
+        }
         Users::NUMBER => return Some(command::<Users>(own).kind.as_ref().map_or("", of_users)),
-        Preparation::NUMBER => match command::<Preparation>(own) {
-            prepared::Command { prepare, begin: _, settle: _ } if !prepare.is_empty() => Step::Prepare,
-            prepared::Command { begin, .. } if !begin.is_empty() => Step::Begin,
+        PreparedGiftBusiness::NUMBER => match command::<PreparedGiftBusiness>(own) {
+            prepared::Command { gifts_to_prepare: prepare, turns_to_begin: _, gift_ids_to_settle: _ }
+                if !prepare.is_empty() =>
+            {
+                Step::Prepare
+            }
+            prepared::Command { turns_to_begin: begin, .. } if !begin.is_empty() => Step::Begin,
             _ => Step::Settle,
         },
         Recovery::NUMBER => {

@@ -194,7 +194,7 @@ impl Run {
                     request_id: request,
                 };
                 let verdict =
-                    self.ask("", Kind::CountTerminalAttempt(count)).ok().and_then(|reply| reply.terminal_verdict);
+                    self.ask("", Kind::CountTerminalAttempt(count)).ok().and_then(|reply| reply.terminal_decision);
                 match verdict.filter(|_| self.one_in(2)) {
                     Some(verdict) => Kind::ForgetTerminalAttempt(ForgetAttempt {
                         shop,

@@ -1,6 +1,6 @@
 //! Executors and providers. They are honest, but they crash, lose responses, and fail to deliver.
 
-use domain::gift::prepared::{self, Preparation};
+use domain::gift::prepared::{self, PreparedGiftBusiness};
 use domain::gift::{
     BeginSend, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendTurn, SendUnknown, SendWork,
 };
@@ -43,7 +43,7 @@ impl Run {
             Purpose::Remind | Purpose::Expire => {
                 self.complete(&work, Command::decode(work.payload.clone()).expect("a command").kind);
             }
-            Purpose::GiftEvent => {
+            Purpose::GiftOrSaleEvent => {
                 let before = self.rows();
                 self.complete(&work, None);
                 assert_eq!(self.rows(), before, "the outcome of an event changes no gift");
@@ -129,7 +129,8 @@ impl Run {
     fn turn(&mut self, id: &str, round: u32, rejected: Vec<SendAttempt>, turn: u32) -> SendTurn {
         if round == 1 && turn == 0 && prepared::PreparedGift::exists(&self.world.store, SHOP, id).expect("read") {
             let begin = vec![crate::prepared::begin_command(&self.world, id, self.world.gift(id).version)];
-            let answer = self.own::<Preparation>(id, &prepared::Command { begin, ..Default::default() });
+            let answer = self
+                .own::<PreparedGiftBusiness>(id, &prepared::Command { turns_to_begin: begin, ..Default::default() });
             if let Some(granted) = answer.granted.first() {
                 return granted.to_send_turn();
             }
@@ -195,7 +196,7 @@ impl Run {
             asked => case.holder.messages.iter().find(|message| message.id == asked),
         };
         let (found, provider_id) = match message {
-            _ if is_unknown => (SendCheckResult::Nothing, asked.clone()),
+            _ if is_unknown => (SendCheckResult::Unknown, asked.clone()),
             Some(message) => {
                 (if message.arrives { SendCheckResult::Sent } else { SendCheckResult::NotSent }, message.id.clone())
             }

@@ -167,7 +167,11 @@ impl Run {
             }
             _ => {
                 let prepare = vec![Prepare { gift_id: gift.clone(), secrets: draw }];
-                crate::prepared::kind(prepared::Command { prepare, begin: Vec::new(), settle: vec![gift] })
+                crate::prepared::kind(prepared::Command {
+                    gifts_to_prepare: prepare,
+                    turns_to_begin: Vec::new(),
+                    gift_ids_to_settle: vec![gift],
+                })
             }
         }
     }

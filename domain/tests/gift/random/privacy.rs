@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use domain::gift::{
-    self, DeleteGifts, GiftToDelete, IndexBackfill, Level4Cleanup, Party, PersonToErase, Privacy, PrivacyAction,
-    PrivacyCommand,
+    self, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, IndexBackfill, Level4Cleanup, Party, PersonIdentifier,
+    PrivacyAction, PrivacyCommand,
 };
-use domain::users::{self, Block, LogIn, Password, Session, SignUp, Users};
+use domain::users::{self, Block, LogIn, PasswordHash, Session, SignUp, Users};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::FEATURE_LEVEL;
 
@@ -18,7 +18,7 @@ const KEEP_DAYS: u32 = 7;
 
 impl Run {
     fn privacy(&mut self, about: &str, kind: PrivacyAction) {
-        assert!(self.own::<Privacy>(about, &PrivacyCommand { kind: Some(kind) }), "incomplete");
+        assert!(self.own::<GiftPrivacyBusiness>(about, &PrivacyCommand { kind: Some(kind) }), "incomplete");
     }
 
     /// Puts the highest feature level into force, and brings the older rows up to date.
@@ -35,10 +35,10 @@ impl Run {
         let case = &self.cases[&gift.id];
         let Party { id, phone, email, kakao, .. } = if is_sender { &case.sender } else { &case.recipient }.clone();
         let (person, name, field): (_, _, fn(&Party) -> &String) = match self.below(4) {
-            0 if !email.is_empty() => (PersonToErase::Email(email.clone()), email, |party| &party.email),
-            1 if !kakao.is_empty() => (PersonToErase::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
-            2 if !id.is_empty() => (PersonToErase::Id(id.clone()), id, |party| &party.id),
-            _ if !phone.is_empty() => (PersonToErase::Phone(phone.clone()), phone, |party| &party.phone),
+            0 if !email.is_empty() => (PersonIdentifier::Email(email.clone()), email, |party| &party.email),
+            1 if !kakao.is_empty() => (PersonIdentifier::Kakao(kakao.clone(), None), kakao, |party| &party.kakao),
+            2 if !id.is_empty() => (PersonIdentifier::Id(id.clone()), id, |party| &party.id),
+            _ if !phone.is_empty() => (PersonIdentifier::Phone(phone.clone()), phone, |party| &party.phone),
             _ => return,
         };
         self.search_and_erase(&name, &person);
@@ -48,7 +48,7 @@ impl Run {
         }
     }
 
-    fn search_and_erase(&mut self, name: &str, person: &PersonToErase) {
+    fn search_and_erase(&mut self, name: &str, person: &PersonIdentifier) {
         let mut position = Some(String::new());
         while let Some(after) = position {
             let (gifts, next) = person.find_gifts(&self.world.store, SHOP, &after).expect("read");
@@ -76,7 +76,7 @@ impl Run {
         let kind = match self.below(6) {
             0 if !is_blocked => users::Kind::LogIn(LogIn { session, verified_password: None }),
             1 => users::Kind::LogOut(session.token_hash),
-            2 => users::Kind::SetPassword(Password { hash: session.token_hash, ..Password::default() }),
+            2 => users::Kind::SetPassword(PasswordHash { hash: session.token_hash, ..PasswordHash::default() }),
             0 | 3 => users::Kind::Block(Block { blocked: !is_blocked, reason: self.people.accounts[&user][1].clone() }),
             _ => return self.erase_user(&user),
         };
@@ -97,8 +97,8 @@ impl Run {
             while next != 0 {
                 next = self.user(&pass.user, users::Kind::EraseGifts(next)).erase_gifts_cursor;
             }
-            self.search_and_erase(&pass.user, &PersonToErase::RecipientId(pass.user.clone()));
-            self.user(&pass.user, users::Kind::EndPass(pass.due));
+            self.search_and_erase(&pass.user, &PersonIdentifier::RecipientId(pass.user.clone()));
+            self.user(&pass.user, users::Kind::FinishErasurePass(pass.due));
             for case in self.cases.values_mut() {
                 case.is_sender_erased |= case.sender.id == pass.user;
                 case.is_recipient_erased |= case.recipient.id == pass.user;

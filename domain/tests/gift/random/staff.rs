@@ -1,6 +1,6 @@
 //! The actions of support, of operators, and of the leader's background tasks.
 
-use domain::gift::prepared::{self, Preparation, Prepare};
+use domain::gift::prepared::{self, Prepare, PreparedGiftBusiness};
 use domain::gift::{
     Gift, Party, PhoneCorrection, ResolveSend, SendCheckResult, State, SupportAction, SupportCommand, TimeZoneMove,
     TimeZoneMoves,
@@ -141,14 +141,17 @@ impl Run {
     pub fn prepare(&mut self) {
         let Some(Gift { id, .. }) = self.pick_gift(|gift| gift.state() == State::Reserved) else { return };
         let prepare = vec![Prepare { gift_id: id.clone(), secrets: Some(self.case(&id).holder.secrets.clone()) }];
-        self.own::<Preparation>(&id, &prepared::Command { prepare, ..Default::default() });
+        self.own::<PreparedGiftBusiness>(&id, &prepared::Command { gifts_to_prepare: prepare, ..Default::default() });
     }
 
     pub fn settle(&mut self) {
         let waiting = prepared::list_unsettled(&self.world.store, 0, 100).expect("read");
         let settle: Vec<String> = waiting.into_iter().map(|(_, one)| one.gift_id).collect();
         if !settle.is_empty() {
-            self.own::<Preparation>("", &prepared::Command { settle, ..Default::default() });
+            self.own::<PreparedGiftBusiness>(
+                "",
+                &prepared::Command { gift_ids_to_settle: settle, ..Default::default() },
+            );
         }
     }
 

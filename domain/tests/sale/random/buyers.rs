@@ -14,7 +14,13 @@ use crate::world::*;
 
 fn make_move(run: &mut Run, user: &str, what: LineAction) {
     let (sale, user, priority) = (SALE.into(), user.into(), run.rng.chance(20));
-    run.send(of_sales(Kind::MoveInLine(MoveInLine { sale, user, what: what.into(), created_generation: 0, priority })));
+    run.send(of_sales(Kind::MoveInLine(MoveInLine {
+        sale,
+        user,
+        action: what.into(),
+        created_generation: 0,
+        priority,
+    })));
 }
 
 pub fn move_in_line(run: &mut Run) {

@@ -92,7 +92,7 @@ fn events(run: &mut Run, orders: &[Order]) {
     run.due.clear();
     for work in run.world.all_due() {
         let named = triggers::parse_id(&work.id).expect("a trigger of a sale");
-        if !matches!(named.purpose, Purpose::Notify | Purpose::GiftEvent) {
+        if !matches!(named.purpose, Purpose::Notify | Purpose::GiftOrSaleEvent) {
             run.due.push(work);
             continue;
         }
@@ -172,7 +172,7 @@ fn counters(run: &Run, stocked: &ItemStock, orders: &[Order]) {
     if item.seats.is_empty() || counts.pending == 0 {
         assert_eq!(counts.held, of(OrderState::Pending).map(|order| order.units).sum::<u32>());
     }
-    assert!(counts.sold_or_held_units() + stocked.taken_by_other_classes <= item.stock, "{stocked:?}");
+    assert!(counts.sold_or_held_units() + stocked.taken_by_other_price_classes <= item.stock, "{stocked:?}");
     let paying = of(OrderState::Pending).filter(|order| order.paying_since != 0).count();
     let cancelled = of(OrderState::Cancelled).count() + of(OrderState::Refunded).count();
     let found = [of(OrderState::Pending).count(), paying, of(OrderState::Failed).count(), cancelled];

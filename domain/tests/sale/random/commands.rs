@@ -30,7 +30,7 @@ variants!(SALES, of_sale, sale::Kind, drawn: [
 variants!(MOVES, of_move, LineAction, drawn: [Join, Enter, Leave, Expire], others: [Unspecified]);
 variants!(WALLETS, of_wallet, wallet::Kind, drawn: [Charge, Debit, Refund, Correction, Payout], others: [Unspecified]);
 variants!(USERS, of_user, users::Kind, drawn: [
-    SignUp, LogIn, LogOut, SetPassword, Block, Erase, EraseGifts, EndPass
+    SignUp, LogIn, LogOut, SetPassword, Block, Erase, EraseGifts, FinishErasurePass
 ], others: []);
 variants!(OUTCOMES, of_outcome, Outcome, drawn: [Captured, Declined, NotReached, Unknown], others: [Unspecified]);
 variants!(REFUNDS, of_refund, RefundOutcome, drawn: [Done, Refused], others: [Unspecified]);
@@ -58,7 +58,7 @@ pub fn names(command: &Asked) -> impl Iterator<Item = &'static str> + use<> {
     let detail = match (command, &sale) {
         (Asked::SettlePayment(settle), _) => of_outcome(&settle.outcome()),
         (Asked::SettleRefund(settle), _) => of_refund(&settle.outcome()),
-        (_, Some(sale::Kind::MoveInLine(command))) => of_move(&command.what()),
+        (_, Some(sale::Kind::MoveInLine(command))) => of_move(&command.action()),
         _ => None,
     };
     let wallet = opened::<Wallets>(command).and_then(|command| of_wallet(&command.kind()));

@@ -60,7 +60,7 @@ pub fn back_up_or_restore(run: &mut Run) {
 fn restore(run: &mut Run, backup: Backup) {
     run.print(|| "restores the backup".into());
     let mut heir = Heir::default();
-    domain::split::partition(&backup.store, &mut heir).expect("divided");
+    domain::split::divide_rows(&backup.store, &mut heir).expect("divided");
     run.world.machine = Machine::open(Domains, &heir.0).expect("opened");
     (run.world.store, run.model) = (heir.0, backup.model);
     for (id, charge) in run.provider.charges.iter().filter(|(id, charge)| backup.charges.get(*id) != Some(charge)) {

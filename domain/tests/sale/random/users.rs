@@ -1,7 +1,7 @@
 //! The steps that change a user's wallet or account, and erasure.
 
 use bytes::Bytes;
-use domain::users::{self, Block, Kind, LogIn, Password, Session, SignUp, Users};
+use domain::users::{self, Block, Kind, LogIn, PasswordHash, Session, SignUp, Users};
 use domain::wallet::{self, Wallets};
 use domain::{BusinessCommand, Kind as Asked};
 
@@ -53,12 +53,15 @@ fn send(run: &mut Run, user: &str, kind: Kind) -> bool {
 
 pub fn change_account(run: &mut Run) {
     if let Some(erasure) = users::oldest_due_erasure(&run.world.store, run.now()).expect("read") {
-        assert!(send(run, &erasure.user, Kind::EraseGifts(0)) && send(run, &erasure.user, Kind::EndPass(erasure.due)));
+        assert!(
+            send(run, &erasure.user, Kind::EraseGifts(0))
+                && send(run, &erasure.user, Kind::FinishErasurePass(erasure.due))
+        );
     }
     let user = run.rng.of(&USERS);
     let private = Bytes::from(marker(user));
     let session = Session { token_hash: private.clone(), ..Session::default() };
-    let password = Password { hash: private.clone(), ..Password::default() };
+    let password = PasswordHash { hash: private.clone(), ..PasswordHash::default() };
     if !run.erased.contains(user) && run.model.accounts.insert(user) {
         assert!(send(run, user, Kind::SignUp(SignUp { login_hash: private, password: Some(password), session })));
         return;

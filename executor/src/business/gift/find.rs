@@ -52,14 +52,14 @@ impl FindGift {
 
     /// Checks whether a message that the provider has accepted has reached its recipient.
     async fn check_delivery(&self, delivery: &Delivery, work: &SendWork) -> Outcome {
-        let DeliveryStatus { outcome: response, is_account_failure } = match self.messengers.for_lookup(work.channel())
-        {
-            Some(provider) => provider.delivery_status(&work.provider_id).await,
-            None => {
-                FindOutcome::CannotTell { reason: format!("this executor has no provider for {:?}", work.channel()) }
-                    .into()
-            }
-        };
+        let DeliveryStatus { outcome: response, is_account_failure } =
+            match self.messengers.provider_for_lookup(work.channel()) {
+                Some(provider) => provider.delivery_status(&work.provider_id).await,
+                None => FindOutcome::CannotTell {
+                    reason: format!("this executor has no provider for {:?}", work.channel()),
+                }
+                .into(),
+            };
         let retry_reason = match response {
             FindOutcome::Found { delivered: None, .. } => Some("the delivery is still pending".to_owned()),
             FindOutcome::CannotTell { ref reason } => Some(reason.clone()),
@@ -112,7 +112,7 @@ impl FindGift {
             return Ok(report_finding(Kind::Unspecified, String::new()));
         }
         let recipient = last_attempt.recipient.clone().unwrap_or_default();
-        let provider = self.messengers.for_lookup(last_attempt.channel());
+        let provider = self.messengers.provider_for_lookup(last_attempt.channel());
         let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, last_attempt.channel())) else {
             let error = format!("this executor has no provider or no address for {:?}", last_attempt.channel());
             return retry_until(ATTEMPTS_WITHOUT_PROVIDER, error);

@@ -81,7 +81,7 @@ impl LostSendFinder {
         let _permit = self.search_permits.acquire().await;
         for keys in &lost_sends.keys {
             let channel = keys.channel();
-            let provider = messengers.for_lookup(channel).filter(|provider| provider.supports_lookup());
+            let provider = messengers.provider_for_lookup(channel).filter(|provider| provider.supports_lookup());
             let to = send_permission.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
             let (Some(provider), Some(to)) = (provider, to) else { continue };
             let keys: Vec<String> =

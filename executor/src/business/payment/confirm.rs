@@ -66,19 +66,19 @@ report::impl_handler!(ConfirmPayment::confirm);
 
 fn outcome_of_response(
     provider: &dyn PaymentProvider,
-    payment: String,
+    payment_id: String,
     delivery: &Delivery,
     response: CaptureResponse,
 ) -> Outcome {
     let CaptureResponse { outcome, whole_refund_only } = response;
     let (kind, error) = match outcome {
-        ConfirmOutcome::Done(captured) => return captured_report(provider, payment, captured, whole_refund_only),
+        ConfirmOutcome::Done(captured) => return captured_report(provider, payment_id, captured, whole_refund_only),
         // The capture is for this order, but with another amount.
         ConfirmOutcome::Mismatch(mismatch) if mismatch.is_ours() => {
-            return captured_report(provider, payment, mismatch.captured, whole_refund_only);
+            return captured_report(provider, payment_id, mismatch.captured, whole_refund_only);
         }
         ConfirmOutcome::Mismatch(mismatch) => {
-            tracing::error!(payment, "the provider captured the payment for a different order");
+            tracing::error!(payment = payment_id, "the provider captured the payment for a different order");
             let order = mismatch.captured.order_id;
             (Kind::Unknown, format!("{} won were captured for the order {order:?}", mismatch.captured.amount_won))
         }
@@ -91,8 +91,13 @@ fn outcome_of_response(
         ConfirmOutcome::NotReached { error } => (Kind::NotReached, error),
         ConfirmOutcome::Unknown { error } => (Kind::Unknown, error),
     };
-    PaymentOutcome { payment, kind: kind.into(), error: report::truncate_error(error), ..Default::default() }
-        .to_outcome()
+    PaymentOutcome {
+        payment: payment_id,
+        kind: kind.into(),
+        error: report::truncate_error(error),
+        ..Default::default()
+    }
+    .to_outcome()
 }
 
 /// Like [`report::retry_or_throttle`], but with the short delays and the deadline of a confirmation.

@@ -1,6 +1,6 @@
 //! Formats the values that go into a text: names, prices and dates.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use proto::gift::v1::{BeginSendResponse, Party};
@@ -175,7 +175,7 @@ fn generic_product_name(language: Language) -> &'static str {
 }
 
 fn format_won(amount: u64, language: Language) -> String {
-    let text = grouped(amount);
+    let text = format_with_commas(amount);
     match language {
         Language::Korean => format!("{text}원"),
         Language::English => format!("KRW {text}"),

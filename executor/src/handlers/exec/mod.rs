@@ -32,7 +32,7 @@ const KILL_GRACE: Duration = Duration::from_secs(5);
 const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 /// The longest time between the signals that a service manager, such as systemd, sends to a command and to its
 /// executor.
-const SUPERVISOR_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
+const SERVICE_MANAGER_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
 const SNOOZE_FOR_ZERO_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The size of `BOSINGAK_DEPENDENCIES`. All outputs of a delivery fit, and Linux allows 128 KiB in one variable.
@@ -153,7 +153,7 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
         Some(Ok(status)) if was_stopped_by_signal(status) => {
             // A service manager signals all processes of a service, and the command may get its signal first. Wait to
             // see whether the executor is shutting down too.
-            tokio::time::sleep(SUPERVISOR_SIGNAL_GAP_MAX).await;
+            tokio::time::sleep(SERVICE_MANAGER_SIGNAL_GAP_MAX).await;
             let interrupted = delivery.outcome_if_interrupted("ended by a signal during the shutdown of its executor");
             interrupted.unwrap_or_else(|| failure_outcome(delivery, status, &stderr_tail))
         }

@@ -69,7 +69,7 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
     if status.is_success() {
         return Outcome::Success;
     }
-    let after = requested_delay(response.headers());
+    let retry_after = requested_delay(response.headers());
     // The receiver is still working on an earlier request with this idempotency key. That request has used an attempt
     // already, and waiting for it must not use up the others.
     let in_progress = status == StatusCode::CONFLICT && response.headers().contains_key(RETRY_AFTER);
@@ -79,9 +79,9 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
         body => format!("HTTP {status}: {body}"),
     };
     if status == StatusCode::TOO_MANY_REQUESTS || in_progress {
-        delivery.throttled(after, error)
+        delivery.throttled(retry_after, error)
     } else if retried_statuses.contains(status) {
-        retry_outcome(delivery, after, error)
+        retry_outcome(delivery, retry_after, error)
     } else {
         Outcome::Fail { error }
     }

@@ -44,7 +44,7 @@ use content::FormattedEmail;
 use session::{ACCOUNT_REJECTED, SessionError, SessionStage, failure_outcome};
 
 /// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
-const TIMEOUT_MAX: Duration = Duration::from_secs(300);
+const COMMAND_TIMEOUT_MAX: Duration = Duration::from_secs(300);
 /// The timeout for the reply to the content (RFC 5321, 4.5.3.2.6).
 const CONTENT_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 /// The time limit for connecting, and for waiting for a free connection. A handler that waits cannot do other work.
@@ -96,7 +96,7 @@ impl Config {
             user: None,
             password_file: None,
             sender: sender.into(),
-            timeout: TIMEOUT_MAX,
+            timeout: COMMAND_TIMEOUT_MAX,
             content_timeout: CONTENT_TIMEOUT_MAX,
             connections_max: 4,
         }
@@ -135,7 +135,7 @@ impl Smtp {
             return Err(Error::new("tls", "\"none\" is allowed only for a loopback host"));
         }
         for (field, value, max) in
-            [("timeout", timeout, TIMEOUT_MAX), ("content_timeout", content_timeout, CONTENT_TIMEOUT_MAX)]
+            [("timeout", timeout, COMMAND_TIMEOUT_MAX), ("content_timeout", content_timeout, CONTENT_TIMEOUT_MAX)]
         {
             if !(Duration::from_millis(100)..=max).contains(&value) {
                 return Err(Error::new(field, format!("100 ms to {} s are expected, not {value:?}", max.as_secs())));

@@ -11,11 +11,11 @@ pub(super) enum ConfirmCode {
     /// This attempt was declined permanently. A query shows whether an earlier one succeeded.
     Declined,
     /// The payment was not captured, and a retry may succeed.
-    Later,
+    RetryLater,
     /// The payment may have been captured.
     Unknown,
     /// The payment is already captured, ended or in progress. A query shows which.
-    Processed,
+    AlreadyProcessed,
 }
 
 /// The meaning of an error code for a refund, which Toss calls a *cancel*.
@@ -26,7 +26,7 @@ pub(super) enum CancelCode {
     /// This attempt was rejected permanently. A query shows whether the money was already refunded.
     Refused,
     /// The refund was not made, and a retry may succeed.
-    Later,
+    RetryLater,
     /// The refund may have been made.
     Unknown,
 }
@@ -62,11 +62,11 @@ pub(super) fn classify_confirm(code: &str) -> Option<ConfirmCode> {
         code,
         &[
             // The customer's card is not at fault: the payment can be captured once the settings are fixed.
-            (&MERCHANT_SETTINGS, ConfirmCode::Later),
+            (&MERCHANT_SETTINGS, ConfirmCode::RetryLater),
             (&CONFIRM_DECLINED, ConfirmCode::Declined),
-            (&CONFIRM_LATER, ConfirmCode::Later),
+            (&CONFIRM_LATER, ConfirmCode::RetryLater),
             (&CONFIRM_UNKNOWN, ConfirmCode::Unknown),
-            (&CONFIRM_PROCESSED, ConfirmCode::Processed),
+            (&CONFIRM_PROCESSED, ConfirmCode::AlreadyProcessed),
         ],
     )
 }
@@ -78,8 +78,8 @@ pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
             (&CANCEL_DONE, CancelCode::AlreadyDone),
             (&CANCEL_REFUSED, CancelCode::Refused),
             // The customer is owed the money even if the settings are wrong, so the refund is retried.
-            (&MERCHANT_SETTINGS, CancelCode::Later),
-            (&CANCEL_LATER, CancelCode::Later),
+            (&MERCHANT_SETTINGS, CancelCode::RetryLater),
+            (&CANCEL_LATER, CancelCode::RetryLater),
             (&CANCEL_UNKNOWN, CancelCode::Unknown),
         ],
     )
@@ -248,8 +248,8 @@ mod tests {
         assert_eq!(classify_confirm("REJECT_CARD_PAYMENT"), Some(ConfirmCode::Declined));
         assert_eq!(classify_cancel("REFUND_REJECTED"), Some(CancelCode::Refused));
         assert_eq!(classify_cancel("FAILED_REFUND_PROCESS"), Some(CancelCode::Unknown));
-        assert_eq!(classify_confirm("UNAUTHORIZED_KEY"), Some(ConfirmCode::Later));
-        assert_eq!(classify_cancel("UNAUTHORIZED_KEY"), Some(CancelCode::Later));
+        assert_eq!(classify_confirm("UNAUTHORIZED_KEY"), Some(ConfirmCode::RetryLater));
+        assert_eq!(classify_cancel("UNAUTHORIZED_KEY"), Some(CancelCode::RetryLater));
         assert!(is_configuration("UNAUTHORIZED_KEY") && !is_configuration("REJECT_CARD_PAYMENT"));
         assert_eq!(classify_confirm("A_CODE_OF_NEXT_YEAR"), None);
     }

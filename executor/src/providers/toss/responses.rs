@@ -95,11 +95,11 @@ pub(super) fn interpret_confirm(
         (Some(ConfirmCode::Declined), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
-        (Some(ConfirmCode::Processed), _, Some(ErrorBody { code, message }))
+        (Some(ConfirmCode::AlreadyProcessed), _, Some(ErrorBody { code, message }))
         | (None, UnlistedError::UnknownCode, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: false })
         }
-        (Some(ConfirmCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
+        (Some(ConfirmCode::RetryLater), ..) | (None, UnlistedError::Throttled, _) => {
             NextStep::Outcome(ConfirmOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
         _ => NextStep::Outcome(ConfirmOutcome::Unknown { error }),
@@ -250,7 +250,7 @@ pub(super) fn interpret_cancel(
         (Some(CancelCode::Refused), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })
         }
-        (Some(CancelCode::Later), ..) | (None, UnlistedError::Throttled, _) => {
+        (Some(CancelCode::RetryLater), ..) | (None, UnlistedError::Throttled, _) => {
             NextStep::Outcome(CancelOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
         _ => NextStep::Outcome(CancelOutcome::Unknown { error }),

@@ -8,7 +8,8 @@ use crate::files::scratch::ScratchDir;
 
 /// The fuzz target whose input is the frames of a transfer. It gets 3,000 inputs, and may allocate 1 MiB for any of
 /// them.
-pub const SNAPSHOT: Target = Target::new("raft-snapshot", fuzz_transfer).rounds(3_000).allocates(1 << 20);
+pub const SNAPSHOT: Target =
+    Target::new("raft-snapshot", fuzz_transfer).input_count(3_000).allocated_bytes_max(1 << 20);
 
 /// Most files in one input.
 const INPUT_FILES_MAX: usize = 8;

@@ -157,7 +157,7 @@ pub(super) async fn send(
     };
     let bytes = sent?;
     client.factory.host.record_sender(client.target_replica_id)?;
-    metrics::snapshot_sent(partition, bytes);
+    metrics::count_snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
 }

@@ -87,8 +87,8 @@ impl NodeInner {
 
     /// Announces this node's addresses at every known address of the other nodes.
     async fn announce_own_addresses(&self, stored: &[Member]) {
-        let founders = self.initial_members.read().clone();
-        let others = stored.iter().map(|member| self.with_current_addresses(member)).chain(founders);
+        let initial_members = self.initial_members.read().clone();
+        let others = stored.iter().map(|member| self.with_current_addresses(member)).chain(initial_members);
         let others = others.filter(|member| member.node != self.id());
         let mut others: Vec<_> = others.map(|member| (member.node, member.peer_endpoint)).collect();
         others.sort_unstable();
@@ -153,19 +153,19 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
             "node {node} announces its own addresses, {endpoint} for clients and {peer_endpoint} for peers"
         )));
     }
-    let outdated = |raft_metrics: &openraft::RaftMetrics<TypeConfig>| -> BTreeMap<u64, Member> {
+    let corrected_members = |raft_metrics: &openraft::RaftMetrics<TypeConfig>| -> BTreeMap<u64, Member> {
         let replicas = raft_metrics.membership_config.nodes();
         let replicas = replicas.filter(|(_, stored)| stored.node == member.node && **stored != member);
         replicas.map(|(id, _)| (*id, member.clone())).collect()
     };
-    if outdated(&require_leader(group)?.1).is_empty() {
+    if corrected_members(&require_leader(group)?.1).is_empty() {
         return Ok(());
     }
     let _guard =
         tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     membership::leave_joint_consensus(group).await?;
     let (replica, raft_metrics) = require_leader(group)?;
-    match outdated(&raft_metrics) {
+    match corrected_members(&raft_metrics) {
         moved if moved.is_empty() => Ok(()),
         moved => membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await,
     }

@@ -88,7 +88,7 @@ pub(crate) async fn change_with_demotion(
             let joint = wait.metrics(|m| m.membership_config.get_joint_config().len() > 1, "a joint membership");
             tokio::select! {
                 biased;
-                Ok(_) = joint => crash::move_step("move-joint").await,
+                Ok(_) = joint => crash::point_during_move("move-joint").await,
                 outcome = &mut change => return outcome,
             }
         }
@@ -150,7 +150,7 @@ pub(crate) async fn add_learner(
     group: &GroupInner,
     member: &Member,
 ) -> Result<u64, ChangeError> {
-    let _guard = group.admission_lock.lock().await;
+    let _guard = group.new_replica_lock.lock().await;
     let (replica, raft_metrics) = require_leader(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
@@ -158,7 +158,7 @@ pub(crate) async fn add_learner(
     let reply = node.send_admin(member, group.partition, create, COMMIT_TIMEOUT).await;
     let reply = reply.map_err(|error| ChangeError::no_response(member.node, &error))?;
     admin::into_result(Ok(reply))?;
-    crash::move_step("move-created").await;
+    crash::point_during_move("move-created").await;
     change(&replica, &raft_metrics, ChangeMembers::AddNodes([(id, member.clone())].into())).await?;
     Ok(id)
 }
@@ -204,7 +204,7 @@ pub(crate) async fn remove_node(
     let members = if voters.is_empty() { ChangeMembers::RemoveNodes(ids) } else { ChangeMembers::RemoveVoters(voters) };
     change(&replica, &raft_metrics, members).await?;
     tracing::info!(partition = group.partition, node = leaving_node, "a node was removed");
-    metrics::follower_removed(group.partition, leaving_node);
+    metrics::reset_follower_lag(group.partition, leaving_node);
     for (id, member) in leaving {
         // Best effort: the group rejects a removed replica even if it misses this request.
         let sender = node.clone();

@@ -128,11 +128,11 @@ pub(crate) async fn set_voters(
         return Ok(());
     }
     // Crash points let tests interrupt the move after each step.
-    crash::move_step("move-admitted").await;
+    crash::point_during_move("move-admitted").await;
     for (member, id) in replicas {
         wait_for_catch_up(node, group, member, id).await?;
     }
-    crash::move_step("move-caught-up").await;
+    crash::point_during_move("move-caught-up").await;
 
     let (me, alive) = require_alive_majority(group, &voters).await?;
     if !voters.contains(&me) {
@@ -143,7 +143,7 @@ pub(crate) async fn set_voters(
             change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
         }
         let successor = transfer_to_new_voter(node, group, wanted).await?;
-        crash::move_step("move-transferred").await;
+        crash::point_during_move("move-transferred").await;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(successor)) });
     }
     change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
@@ -283,9 +283,9 @@ async fn transfer_to_new_voter(
     while started_at.elapsed() < COMMIT_TIMEOUT {
         let (_, raft_metrics) = require_leader(group)?;
         for (_, member) in transfer_candidates(group, &raft_metrics) {
-            let is_urgent = started_at.elapsed() >= group.timing.election_max * 2;
+            let may_skip_consent = started_at.elapsed() >= group.timing.election_max * 2;
             let stays = wanted.iter().any(|wanted| wanted.node == member.node);
-            if stays && (is_urgent || balance::agrees_to_lead(node, group, &member).await) {
+            if stays && (may_skip_consent || balance::agrees_to_lead(node, group, &member).await) {
                 match transfer_leadership(group, member.node).await {
                     // It has fallen behind again.
                     Err(ChangeError::Refused(_)) => {}
@@ -307,7 +307,7 @@ async fn change_and_delete_removed(
 ) -> Result<(), ChangeError> {
     let (replica, before) = require_leader(group)?;
     membership::change_with_demotion(&replica, &before, members, group.partition == 0).await?;
-    crash::move_step("move-changed").await;
+    crash::point_during_move("move-changed").await;
     let after = replica.raft_metrics().membership_config;
     let removed = before.membership_config.nodes().filter(|(id, _)| after.get_node(id).is_none());
     let removed: Vec<(u64, Member)> = removed.map(|(id, member)| (*id, member.clone())).collect();
@@ -319,7 +319,7 @@ async fn change_and_delete_removed(
 }
 
 async fn delete_remote_replica(node: &Arc<NodeInner>, partition: u32, id: u64, member: Member) {
-    metrics::follower_removed(partition, member.node);
+    metrics::reset_follower_lag(partition, member.node);
     if let Err(error) =
         admin::into_result(node.send_admin(&member, partition, Action::Destroy(id), REQUEST_TIMEOUT).await)
     {

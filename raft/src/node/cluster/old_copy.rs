@@ -34,7 +34,7 @@ impl CounterTask {
         let stored = counters::read(&dir).map_err(|reason| Error::UnusableDirectory { dir, reason })?;
         node.counters.merge(stored.clone());
         let task = CounterTask { counted_log_state: node.log()?.votes_and_last_log_ids(), stored, node };
-        task.refresh_directory_key()?;
+        task.refresh_directory_id()?;
         Ok(task)
     }
 
@@ -66,21 +66,21 @@ impl CounterTask {
 
     /// Updates and returns the id of this directory in the map of counters, or `None` without a replica of partition 0.
     /// The id changes when the node joins a cluster. See `Counters` in `peer.proto`.
-    fn refresh_directory_key(&self) -> Result<Option<u64>, Error> {
+    fn refresh_directory_id(&self) -> Result<Option<u64>, Error> {
         let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);
-        let key = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));
-        self.node.counters.own_directory_id.store(key.unwrap_or(0), Ordering::SeqCst);
-        Ok(key)
+        let directory_id = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));
+        self.node.counters.own_directory_id.store(directory_id.unwrap_or(0), Ordering::SeqCst);
+        Ok(directory_id)
     }
 
     fn raise_and_store(&mut self) -> Result<(), Error> {
-        let Some(key) = self.refresh_directory_key()? else { return Ok(()) };
+        let Some(directory_id) = self.refresh_directory_id()? else { return Ok(()) };
         let log_state = self.node.log()?.votes_and_last_log_ids();
         let mut next = self.node.counters.latest.lock().clone();
-        *next.values.entry(key).or_default() += u64::from(log_state != self.counted_log_state);
+        *next.values.entry(directory_id).or_default() += u64::from(log_state != self.counted_log_state);
         if next != self.stored {
             counters::write(&self.node.config.dir, &next).map_err(|e| Error::io("write COUNTERS", e))?;
-            self.node.counters.latest.lock().values.insert(key, next.values[&key]);
+            self.node.counters.latest.lock().values.insert(directory_id, next.values[&directory_id]);
             self.stored = next;
             self.counted_log_state = log_state;
         }

@@ -24,14 +24,14 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn run(node: Arc<NodeInner>) {
     while node.stop.run_until_cancelled(node.ticker.wait_for_tick(CHECK_INTERVAL)).await.is_some() {
         for group in &node.groups {
-            let Some((replica, leader)) = unlisted_replica(&node, group) else { continue };
+            let Some((replica_id, leader)) = unlisted_replica(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the
             // deletion.
             let guard = node.replica_lock.lock().await;
-            let request = node.send_admin(&leader, group.partition, Action::IsMember(replica), REPLY_TIMEOUT);
+            let request = node.send_admin(&leader, group.partition, Action::IsMember(replica_id), REPLY_TIMEOUT);
             let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
             if reply.is_ok_and(|reply| reply.has_result(AdminResult::No))
-                && let Err(error) = node.delete_replica_locked(&guard, group, replica).await
+                && let Err(error) = node.delete_replica_locked(&guard, group, replica_id).await
             {
                 tracing::warn!(partition = group.partition, %error, "cannot delete a removed replica");
             }
@@ -42,20 +42,20 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 /// Returns the id of the replica on this node and the group's leader, if the leader does not list that replica.
 fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member)> {
     let hint = group.fresh_leader_hint()?;
-    let replica = match group.health() {
+    let replica_id = match group.health() {
         Health::Running => group.running_replica().ok()?.id,
         Health::Halted(_) => node.group_dir(group.partition).read_current_file().ok()??.replica_id,
         Health::NoReplica | Health::Rebuilding | Health::Stopped => return None,
     };
     let leader = Member::from(hint.leader()?);
-    hint.membership.get_node(&replica).is_none().then_some((replica, leader))
+    hint.membership.get_node(&replica_id).is_none().then_some((replica_id, leader))
 }
 
 /// Handles [`Action::IsMember`]. The answer `false` is final: the replica has no part in the group.
-pub(crate) async fn is_member(group: &GroupInner, replica: u64) -> Result<bool, ChangeError> {
-    let _guard = group.admission_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+pub(crate) async fn is_member(group: &GroupInner, replica_id: u64) -> Result<bool, ChangeError> {
+    let _guard = group.new_replica_lock.try_lock().map_err(|_| ChangeError::Busy)?;
     membership::confirm_leadership(group).await?;
     let (_, raft_metrics) = require_leader(group)?;
     let memberships = [&raft_metrics.membership_config, &raft_metrics.committed_membership_config];
-    Ok(memberships.iter().any(|membership| membership.get_node(&replica).is_some()))
+    Ok(memberships.iter().any(|membership| membership.get_node(&replica_id).is_some()))
 }

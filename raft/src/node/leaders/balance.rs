@@ -61,7 +61,7 @@ async fn transfer_to_best_voter(node: &Arc<NodeInner>, group: &GroupInner) -> Op
 }
 
 /// Transfers leadership of every group that this node leads. Returns the partitions that it still leads.
-pub(crate) async fn transfer_all(node: &Arc<NodeInner>) -> Vec<u32> {
+pub(crate) async fn transfer_all_leaderships(node: &Arc<NodeInner>) -> Vec<u32> {
     let mut still_led = Vec::new();
     for groups in node.groups.chunks(TRANSFERS_MAX) {
         let transfers = groups.iter().map(|group| transfer_to_best_voter(node, group));
@@ -79,7 +79,7 @@ pub(crate) fn drain_before_shutdown(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<
         let mut was_done = false;
         let mut successor_seen_at = Instant::now();
         loop {
-            let still_led = transfer_all(node).await;
+            let still_led = transfer_all_leaderships(node).await;
             let groups = still_led.iter().map(|partition| &*node.groups[*partition as usize]);
             let transferable: Vec<_> = groups.filter(|group| !other_voters(node, group).is_empty()).collect();
             // This node may be winning an election right now, so two consecutive iterations must find nothing to
@@ -135,7 +135,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         }
         let avoids_leadership = node.avoids_leadership();
         if avoids_leadership {
-            transfer_all(&node).await;
+            transfer_all_leaderships(&node).await;
         }
         let backlog = node
             .groups

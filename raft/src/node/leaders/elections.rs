@@ -37,7 +37,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
                 replica.leader_contact.record_leading();
             }
             replica.update_election_permission(avoids_leadership, we_lead);
-            group.publish_contacting_leader(&replica);
+            group.publish_leader_seen_in_messages(&replica);
             // `None` if this node does not lead the group.
             let since_quorum = group.time_without_quorum();
             // A leader that pauses its appends and heartbeats looks dead, so that its followers elect another one.

@@ -32,9 +32,9 @@ pub(super) struct Suspicion(pub u32);
 
 impl Suspicion {
     /// From this level, a network link counts in the choice of which node to blame for a fault.
-    pub const DOUBT: Suspicion = Suspicion(4);
+    pub const BLAME_THRESHOLD: Suspicion = Suspicion(4);
     /// From this level, the link or disk counts as faulty.
-    const FAULT: Suspicion = Suspicion(12);
+    const FAULT_THRESHOLD: Suspicion = Suspicion(12);
     /// A fault jumps to this value, so that it ends only after more than ten good rounds in a row.
     const MAX: Suspicion = Suspicion(22);
 
@@ -46,6 +46,6 @@ impl Suspicion {
     }
 
     pub fn is_fault(self) -> bool {
-        self >= Suspicion::FAULT
+        self >= Suspicion::FAULT_THRESHOLD
     }
 }

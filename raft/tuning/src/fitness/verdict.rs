@@ -87,7 +87,7 @@ fn doubtful_links(node: u64, serving: &[u64], reports: &BTreeMap<u64, &Report>) 
     let measured = |from: u64, to: u64| reports.get(&from)?.link_suspicions.get(&to).copied().map(Suspicion);
     let others = serving.iter().copied().filter(|other| *other != node);
     others
-        .map(|other| (other, measured(node, other).max(measured(other, node)).unwrap_or(Suspicion::DOUBT)))
-        .filter(|(_, suspicion)| *suspicion >= Suspicion::DOUBT)
+        .map(|other| (other, measured(node, other).max(measured(other, node)).unwrap_or(Suspicion::BLAME_THRESHOLD)))
+        .filter(|(_, suspicion)| *suspicion >= Suspicion::BLAME_THRESHOLD)
         .collect()
 }

@@ -143,8 +143,8 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
 
     /// Returns whether the newest leader has been silent long enough to count as dead. A replica whose node avoids
     /// leadership waits longer, so that it leads only if no other replica can.
-    pub fn may_start_election(&self, is_reluctant: bool) -> bool {
-        let extra_wait = if is_reluctant { self.timing.election_max * 2 } else { Duration::ZERO };
+    pub fn may_start_election(&self, avoids_leadership: bool) -> bool {
+        let extra_wait = if avoids_leadership { self.timing.election_max * 2 } else { Duration::ZERO };
         let has_timed_out = self
             .last_message
             .lock()

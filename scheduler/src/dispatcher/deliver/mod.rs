@@ -47,7 +47,7 @@ impl NamespaceTurns {
         self.topics.iter().filter_map(|id| topics.get(id)).any(|topic| {
             topic.lanes[lane].has_backlog()
                 && !topic.info.settings.paused
-                && topic.slots_free() != Some(0)
+                && topic.free_concurrency_slots() != Some(0)
                 && topic.shards.members().iter().any(|member| sessions.free_credit(member.session) > 0)
         })
     }
@@ -78,7 +78,7 @@ impl RoundRobin {
 }
 
 /// One visit to the lanes of one priority of a topic.
-struct Visit<'a> {
+struct TopicVisit<'a> {
     now: Now,
     priority: usize,
     lanes: &'static [usize],
@@ -135,7 +135,7 @@ impl Dispatcher {
         for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
             let namespace = &mut self.namespace_turns[namespace_index];
             if namespace.retry_debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
-                let rows_owed = (max - yielded).min(namespace.retry_debts[priority].settle() as usize);
+                let rows_owed = (max - yielded).min(namespace.retry_debts[priority].take_owed_deliveries() as usize);
                 yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
             }
         }
@@ -164,7 +164,7 @@ impl Dispatcher {
                 // A single topic has no other topic to yield to.
                 let quantum = if count == 1 { u32::MAX } else { self.config.topic_quantum };
                 let (topic_index, offered) = namespace.topic_turns[priority].next(count, quantum, rows_left);
-                let visit = Visit { now, priority, lanes, rows_max: offered, source };
+                let visit = TopicVisit { now, priority, lanes, rows_max: offered, source };
                 let taken = self.deliver_topic(namespace.topics[topic_index], &visit, actions)?;
                 self.namespace_turns[namespace_index].topic_turns[priority].record_taken(offered, taken, quantum);
                 rows_left -= taken;

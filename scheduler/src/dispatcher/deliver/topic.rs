@@ -8,11 +8,11 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use super::{Visit, earlier};
+use super::{TopicVisit, earlier};
 use crate::command::{Kind, SkipLate};
 use crate::dispatcher::lanes::{DeliveryEffect, LaneState};
 use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
-use crate::dispatcher::priority::debt_of;
+use crate::dispatcher::priority::retry_debt_of;
 use crate::dispatcher::types::{Action, Config, Delivery, Row, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
 use crate::injected_bugs::{self, Bug};
@@ -60,7 +60,7 @@ impl Dispatcher {
     pub(super) fn deliver_topic(
         &mut self,
         id: TopicId,
-        visit: &Visit<'_>,
+        visit: &TopicVisit<'_>,
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
         // The steps of a visit borrow both the topic and the dispatcher, so they must not use `self.topics`.
@@ -86,7 +86,7 @@ impl Dispatcher {
         &mut self,
         id: TopicId,
         topic: &mut TopicState,
-        visit: &Visit<'_>,
+        visit: &TopicVisit<'_>,
         actions: &mut Vec<Action>,
     ) -> Option<VisitProgress> {
         if topic.exhausted_in_poll[visit.priority] == self.delivery.poll_number || !has_backlog(topic, visit) {
@@ -151,7 +151,7 @@ impl Dispatcher {
     }
 
     /// Reads rows for the executors that have credit and no ready rows. Returns whether it read any.
-    fn read_lanes(&mut self, topic: &mut TopicState, visit: &Visit<'_>, progress: &mut VisitProgress) -> bool {
+    fn read_lanes(&mut self, topic: &mut TopicState, visit: &TopicVisit<'_>, progress: &mut VisitProgress) -> bool {
         let VisitProgress { free_credits, reads, read_error, .. } = progress;
         let mut has_read = false;
         for &lane_index in visit.lanes {
@@ -219,7 +219,7 @@ impl Dispatcher {
         }
         progress.rows_taken += 1;
         // Retries are counted, so that they regularly yield to lower priorities.
-        if let Some(debt) = debt_of(&mut self.namespace_turns[topic.namespace_index].retry_debts, lane_index) {
+        if let Some(debt) = retry_debt_of(&mut self.namespace_turns[topic.namespace_index].retry_debts, lane_index) {
             debt.add(1);
         }
         let lane = &topic.lanes[lane_index];
@@ -228,12 +228,12 @@ impl Dispatcher {
         // A row that was snoozed or taken back keeps its attempt number.
         let is_first_attempt = row.attempt == 1 && !lane.id.class().is_retry();
         let is_late = is_first_attempt && self.lateness.is_late(overdue);
-        let is_counted = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
-        let is_newly_late = is_late && !lane.previous_delivery_time(row.position).is_some_and(is_counted);
+        let was_already_late = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
+        let is_newly_late = is_late && !lane.previous_delivery_time(row.position).is_some_and(was_already_late);
         let late_cause = is_newly_late.then(|| {
             let mostly_paused = topic.resumed_at.since(row.fired.time) > delivery_time.since(topic.resumed_at);
-            let waited = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait };
-            self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait, waited)
+            let wait_cause = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait_cause };
+            self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait_cause, wait_cause)
         });
         if is_first_attempt && row.is_too_late(overdue) {
             progress
@@ -257,18 +257,18 @@ impl Dispatcher {
         now: Now,
     ) -> Option<Delivery> {
         let token = self.leases.next_token(&self.term);
-        let lease = topic.lease_duration();
-        let waited = topic.lanes[lane_index].delivery_wait.or(topic.lanes[lane_index].firing_wait);
-        let deadline = now.uptime.after(lease).after(self.config.lease_slack);
+        let lease_duration = topic.lease_duration();
+        let wait_cause = topic.lanes[lane_index].delivery_wait_cause.or(topic.lanes[lane_index].firing_wait_cause);
+        let deadline = now.uptime.after(lease_duration).after(self.config.lease_slack);
         let state = self.sessions.get(session)?;
         let is_offer = state.accepts_offers && (row.is_last_attempt(&topic.info) || row.runs_alone(&topic.info));
-        let mut held = Lease {
+        let mut new_lease = Lease {
             token,
             session,
             is_poll: state.is_poll,
             instance: state.instance,
             is_offer,
-            stated_duration: lease,
+            stated_duration: lease_duration,
             started_at: now.uptime,
             deadline,
             phase: LeasePhase::Working,
@@ -277,16 +277,16 @@ impl Dispatcher {
         };
         let suspect_plan = topic.plan_suspect(now, &row).filter(|_| is_offer);
         if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
-            held.claim_by = claim_by;
+            new_lease.claim_by = claim_by;
         }
         topic.lanes[lane_index].mark_leased(row.position);
-        topic.count_started(&held);
-        self.leases.insert(held);
+        topic.count_started(&new_lease);
+        self.leases.insert(new_lease);
         let lane = &topic.lanes[lane_index];
         // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
         // so only the token of its report can show that.
         let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
-        let first = lane.is_first_delivery(row.position) && !is_inherited;
+        let is_certainly_first = lane.is_first_delivery(row.position) && !is_inherited;
         // A delivery is *in doubt* if an earlier delivery of the row, in this lane, may have had an effect.
         let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::InDoubt);
         let in_doubt = is_inherited || in_doubt_from_this_term;
@@ -296,9 +296,9 @@ impl Dispatcher {
             lane: lane.id,
             row,
             token,
-            lease_duration: lease,
-            wait_cause: waited,
-            is_certainly_first: first,
+            lease_duration,
+            wait_cause,
+            is_certainly_first,
             in_doubt,
             in_doubt_from_this_term,
             is_offer,
@@ -313,7 +313,7 @@ impl Dispatcher {
     fn end_visit(
         &mut self,
         topic: &mut TopicState,
-        visit: &Visit<'_>,
+        visit: &TopicVisit<'_>,
         limits: &VisitLimits,
         progress: &mut VisitProgress,
     ) {
@@ -368,27 +368,27 @@ impl TopicState {
     /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
     /// command that skips it.
     fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &Row) -> SkipLate {
-        let held = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
+        let lease = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
         self.lanes[lane_index].mark_leased(row.position);
-        leases.insert(held);
+        leases.insert(lease);
         let namespace = self.info.namespace.to_string();
         SkipLate { namespace, id: row.id.to_string(), generation: row.position.generation.number() }
     }
 }
 
-fn has_backlog(topic: &TopicState, visit: &Visit<'_>) -> bool {
+fn has_backlog(topic: &TopicState, visit: &TopicVisit<'_>) -> bool {
     visit.lanes.iter().any(|&lane| topic.lanes[lane].has_backlog())
 }
 
 /// Fills the topic's delivery bucket, and returns the limits of a visit.
-fn visit_limits(topic: &mut TopicState, visit: &Visit<'_>, sessions: &Sessions) -> VisitLimits {
-    let concurrency = topic.slots_usable(sessions).map_or(usize::MAX, |free| free as usize);
+fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessions) -> VisitLimits {
+    let concurrency = topic.usable_concurrency_slots(sessions).map_or(usize::MAX, |free| free as usize);
     let rate = topic.partition_rate_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
-    let is_closed = rate.is_some() && topic.is_rate_share_unusable();
-    let rate = rate.filter(|_| !is_closed);
+    let is_share_unusable = rate.is_some() && topic.is_rate_share_unusable();
+    let rate = rate.filter(|_| !is_share_unusable);
     let rate_tokens = match rate {
         Some(rate) => topic.delivery_bucket.fill(visit.now.uptime, rate) as usize,
-        None if is_closed => 0,
+        None if is_share_unusable => 0,
         None => usize::MAX,
     };
     VisitLimits { concurrency, rate_tokens, rate, rows_max: visit.rows_max.min(concurrency).min(rate_tokens) }
@@ -397,7 +397,7 @@ fn visit_limits(topic: &mut TopicState, visit: &Visit<'_>, sessions: &Sessions) 
 /// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.
 fn has_starving_member(lane: &LaneState, free_credits: &[u32]) -> bool {
     lane.may_have_unread
-        && free_credits.iter().enumerate().any(|(member, &credit)| credit > 0 && lane.head(member).is_none())
+        && free_credits.iter().enumerate().any(|(member, &credit)| credit > 0 && lane.first_ready_row(member).is_none())
 }
 
 /// The first ready row of each queue, earliest first: its position, its member, and the index of its lane.
@@ -412,7 +412,7 @@ fn push_head(
     member: usize,
     hold_back_before: Option<u64>,
 ) -> bool {
-    let Some(row) = lane.head(member) else {
+    let Some(row) = lane.first_ready_row(member) else {
         return false;
     };
     // Later rows wait too, because they may belong to the same shard.
@@ -439,8 +439,10 @@ fn find_stalled_sessions(
         return None;
     }
     let mut next = None;
-    for (member, _) in
-        free_credits.iter().enumerate().filter(|&(member, &credit)| credit == 0 && lane.head(member).is_some())
+    for (member, _) in free_credits
+        .iter()
+        .enumerate()
+        .filter(|&(member, &credit)| credit == 0 && lane.first_ready_row(member).is_some())
     {
         let session = topic.shards.members()[member].session;
         let Some(state) = sessions.get(session) else {

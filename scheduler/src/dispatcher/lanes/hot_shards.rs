@@ -15,7 +15,7 @@ use crate::lane::Position;
 use crate::store::StoreError;
 
 /// A shard is hot if it has at least `1 / HOT_FRACTION_DIVISOR` of the lane's ready rows.
-const HOT_SHARE_DIVISOR: usize = 8;
+const HOT_FRACTION_DIVISOR: usize = 8;
 /// Maximum number of reads in one refill.
 const READS_MAX: usize = 4;
 
@@ -41,7 +41,7 @@ impl LaneState {
         }
         let largest = counts.into_iter().max_by_key(|(_, (count, _))| *count);
         let Some((shard, (count, member))) =
-            largest.filter(|(_, (count, _))| *count >= (self.ready_count / HOT_SHARE_DIVISOR).max(2))
+            largest.filter(|(_, (count, _))| *count >= (self.ready_count / HOT_FRACTION_DIVISOR).max(2))
         else {
             return false;
         };
@@ -87,7 +87,7 @@ impl LaneState {
                 }
                 reads += 1;
                 let mut rows = Vec::new();
-                let bytes_max = (config.lookahead_bytes_max / HOT_SHARE_DIVISOR).max(1);
+                let bytes_max = (config.lookahead_bytes_max / HOT_FRACTION_DIVISOR).max(1);
                 let scanned = source.rows(self.id, hot.dropped_from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
                 hot.dropped_from = scanned.last.filter(|_| scanned.has_more).map_or(self.cursor, Position::next);
                 for row in rows.into_iter().filter(|row| row.shard == shard) {

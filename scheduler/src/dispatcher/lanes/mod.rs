@@ -71,12 +71,12 @@ pub(super) struct LaneState {
     /// Rows that were dispatched and have not ended.
     pub leased_positions: BTreeSet<Position>,
     /// The latest reason why delivery had to wait.
-    pub delivery_wait: Option<WaitCause>,
+    pub delivery_wait_cause: Option<WaitCause>,
     /// Whether the last dispatch from this lane left ready rows because the executors were full. Unlike
-    /// `delivery_wait`, it stays unchanged when the session of a unary poll closes.
+    /// `delivery_wait_cause`, it stays unchanged when the session of a unary poll closes.
     pub is_saturated: bool,
     /// The latest reason why firing had to wait.
-    pub firing_wait: Option<WaitCause>,
+    pub firing_wait_cause: Option<WaitCause>,
     /// Number of rows that have ended since the last check of the floor.
     pub ended_since_floor_check: u64,
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
@@ -134,7 +134,7 @@ impl LaneState {
     }
 
     /// Puts a dispatched row back. The rows that are ready are dropped and read again, so that it keeps its place.
-    pub fn rewind(&mut self, position: Position, effect: DeliveryEffect, delivered: Timestamp) {
+    pub fn put_back_row(&mut self, position: Position, effect: DeliveryEffect, delivered_at: Timestamp) {
         let first = self.first_waiting().map_or(position, |first| first.min(position));
         self.queues.iter_mut().for_each(VecDeque::clear);
         self.hot_shards.clear();
@@ -144,7 +144,7 @@ impl LaneState {
         self.may_have_unread = true;
         self.waiting_count = None;
         let worst = self.effect_of_taken_back(position).map_or(effect, |earlier| earlier.max(effect));
-        self.taken_back.insert(position, (worst, delivered));
+        self.taken_back.insert(position, (worst, delivered_at));
     }
 
     /// Returns true only if this term has never dispatched the row at this position, provided that it is not held.
@@ -179,7 +179,7 @@ impl LaneState {
         }
     }
 
-    pub fn head(&self, member: usize) -> Option<&Row> {
+    pub fn first_ready_row(&self, member: usize) -> Option<&Row> {
         self.queues.get(member)?.front()
     }
 
@@ -222,7 +222,7 @@ impl LaneState {
     pub fn resume_deferred(&mut self) {
         if let Some(first) = std::mem::take(&mut self.first_deferred_by_shard).into_values().min() {
             self.move_cursor_back(first);
-            self.delivery_wait = Some(WaitCause::Grace);
+            self.delivery_wait_cause = Some(WaitCause::Grace);
         }
     }
 
@@ -320,17 +320,17 @@ impl LaneState {
         &mut self,
         config: &Config,
         watermark: Timestamp,
-        ready_bytes: usize,
+        total_ready_bytes: usize,
         shards: &ShardAssignment,
         leases: &Leases,
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
         let mut rows_max = config.lookahead_rows_max.max(1).saturating_sub(self.ready_count).min(CHUNK_ROWS_MAX);
         let mut bytes_max = config.lookahead_bytes_max.saturating_sub(self.ready_bytes);
-        if ready_bytes >= config.ready_bytes_max {
+        if total_ready_bytes >= config.ready_bytes_max {
             rows_max = if self.ready_count == 0 { rows_max.min(CHUNK_ROWS_MIN) } else { 0 };
         } else {
-            bytes_max = bytes_max.min(config.ready_bytes_max - ready_bytes);
+            bytes_max = bytes_max.min(config.ready_bytes_max - total_ready_bytes);
         }
         if self.ready_count == 0 {
             bytes_max = bytes_max.max(1);

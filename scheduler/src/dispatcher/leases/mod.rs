@@ -84,16 +84,16 @@ impl Dispatcher {
     /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
     /// `stated_duration`, which the executor received with the delivery, because an executor does not learn that its
     /// topic's lease duration was lowered.
-    pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, length: Delay) -> Uptime {
+    pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, stated_duration: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
         now.uptime
-            .after(lease.max(length))
+            .after(lease.max(stated_duration))
             .min(self.topics.max_run_deadline(lane, started))
             .after(self.config.lease_slack)
     }
 
     /// Keeps a row that has fired from being dispatched.
-    pub(super) fn hold_row(&mut self, id: LaneId, position: Position) {
+    pub(super) fn exclude_row_from_dispatch(&mut self, id: LaneId, position: Position) {
         if let Some(lane) = self.topics.lane_mut(id) {
             self.ready_bytes -= lane.remove_ready(position);
             lane.mark_leased(position);
@@ -113,9 +113,9 @@ impl Dispatcher {
             }
             let session = held.map(|held| held.session);
             // An executor whose stream has ended may have crashed, whatever the run time is.
-            let is_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
+            let is_executor_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
             let overran = held.is_some_and(|held| {
-                is_present(held) && self.topics.max_run_deadline(held.lane, held.started_at) <= now.uptime
+                is_executor_present(held) && self.topics.max_run_deadline(held.lane, held.started_at) <= now.uptime
             });
             self.fail_lost_attempt(
                 now,
@@ -133,7 +133,7 @@ impl Dispatcher {
     /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer is taken back.
     pub(super) fn fail_lost_attempt(&mut self, now: Now, generation: Generation, loss: LeaseLoss) {
         if self.leases.get(generation).is_some_and(|held| held.is_offer) {
-            return self.take_back(now, generation, DeliveryEffect::InDoubt);
+            return self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
         }
         self.mark_outcome_known(now, generation);
         let Some(held) = self.leases.get(generation) else {

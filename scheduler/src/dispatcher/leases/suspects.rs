@@ -35,7 +35,7 @@ impl TopicState {
     /// Decides what happens to a suspect. Returns `None` if the row is no suspect, or the topic has no concurrency
     /// limit.
     pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &Row) -> Option<SuspectPlan> {
-        if !row.runs_alone(&self.info) || self.slots_free().is_none() {
+        if !row.runs_alone(&self.info) || self.free_concurrency_slots().is_none() {
             return None;
         }
         if row.snoozes >= SNOOZES_MAX {
@@ -54,19 +54,19 @@ impl Dispatcher {
     /// Snoozes a suspect until the next time for offers. This goes through the log, so that no later leader grants its
     /// claim.
     pub(in crate::dispatcher) fn snooze_suspect(&mut self, now: Now, generation: Generation) {
-        let Some(held) = self.leases.get(generation) else { return };
+        let Some(lease) = self.leases.get(generation) else { return };
         let until_next_offer_ms = OFFER_INTERVAL_MS - now.time.as_millis() % OFFER_INTERVAL_MS;
-        if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
+        if let Some(topic) = self.topics.get_mut(&lease.lane.topic()) {
             topic.snoozes_suspects_until = now.time.after(Delay::from_millis(until_next_offer_ms));
         }
         let snooze = Retry {
-            delivery: Some(self.topics.delivery_ref_for(held)),
+            delivery: Some(self.topics.delivery_ref_for(lease)),
             error: "lease expired earlier; waiting for an idle worker to run alone".to_owned(),
             retry_after_ms: until_next_offer_ms,
             snooze: true,
             ..Retry::default()
         };
-        self.queue_lease_revocation(held.lane, held.position);
+        self.queue_lease_revocation(lease.lane, lease.position);
         self.mark_outcome_known(now, generation);
         // `None`: no caller waits for the result.
         self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);

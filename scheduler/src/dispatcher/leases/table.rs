@@ -142,8 +142,8 @@ impl Leases {
     pub(in crate::dispatcher) fn find_in_flight(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
         let held = self.get(lease.generation)?;
         let is_same = held.token == lease.token && held.id == lease.id;
-        let is_own = topics.namespace_of(held.lane) == Some(&lease.namespace);
-        (held.is_working() && is_same && is_own).then_some(held)
+        let is_same_namespace = topics.namespace_of(held.lane) == Some(&lease.namespace);
+        (held.is_working() && is_same && is_same_namespace).then_some(held)
     }
 
     /// Marks the leases of a session whose executor's name another process has taken.

@@ -13,7 +13,7 @@ impl Dispatcher {
     pub fn abandon_poll(&mut self, now: Now, session: SessionId) {
         self.close_session(session);
         for generation in self.leases.generations_where(|held| held.is_working() && held.session == session) {
-            self.take_back(now, generation, DeliveryEffect::InDoubt);
+            self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
         }
     }
 
@@ -24,15 +24,15 @@ impl Dispatcher {
         now: Now,
         namespace: &str,
         executor: &str,
-        polls: &[u64],
+        poll_ids: &[u64],
     ) {
-        if polls.is_empty() {
+        if poll_ids.is_empty() {
             return;
         }
         // The node that served such a poll may hang with its session open, which would get the work again.
         let lost_sessions = self.sessions.iter().filter(|(_, session)| {
             let is_own = *session.executor == *executor && *session.namespace == *namespace;
-            is_own && session.is_poll && session.instance != 0 && polls.contains(&session.instance)
+            is_own && session.is_poll && session.instance != 0 && poll_ids.contains(&session.instance)
         });
         for session in lost_sessions.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.close_session(session);
@@ -41,24 +41,31 @@ impl Dispatcher {
             held.is_working()
                 && held.is_poll
                 && held.instance != 0
-                && polls.contains(&held.instance)
+                && poll_ids.contains(&held.instance)
                 && *held.executor == *executor
                 && self.topics.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
         });
         for generation in lost_leases {
-            self.take_back(now, generation, DeliveryEffect::InDoubt);
+            self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
         }
     }
 
     /// Ends a lease, and makes the lane read its row again before dispatching any later row.
-    pub(in crate::dispatcher) fn take_back(&mut self, now: Now, generation: Generation, effect: DeliveryEffect) {
-        let Some(&Lease { lane: id, position, started_at: started, .. }) = self.leases.get(generation) else { return };
+    pub(in crate::dispatcher) fn take_back_for_redelivery(
+        &mut self,
+        now: Now,
+        generation: Generation,
+        effect: DeliveryEffect,
+    ) {
+        let Some(&Lease { lane: lane_id, position, started_at: started, .. }) = self.leases.get(generation) else {
+            return;
+        };
         self.remove_lease(now, generation);
-        if let Some(lane) = self.topics.lane_mut(id) {
+        if let Some(lane) = self.topics.lane_mut(lane_id) {
             self.ready_bytes -= lane.ready_bytes;
             let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
-            lane.rewind(position, effect, Timestamp::from_millis(delivered_ms));
-            lane.delivery_wait = Some(WaitCause::NoCredit);
+            lane.put_back_row(position, effect, Timestamp::from_millis(delivered_ms));
+            lane.delivery_wait_cause = Some(WaitCause::NoCredit);
         }
     }
 }

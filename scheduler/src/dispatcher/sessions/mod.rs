@@ -49,7 +49,7 @@ impl Dispatcher {
         let mut topic_names = hello.topics;
         topic_names.sort_unstable();
         topic_names.dedup();
-        let topic = |name: &Arc<str>| Some(self.topics.named(&hello.namespace, name)?.info.id);
+        let topic = |name: &Arc<str>| Some(self.topics.find_by_name(&hello.namespace, name)?.info.id);
         let session = Session {
             topics: topic_names.iter().filter_map(topic).collect(),
             topic_names,
@@ -119,7 +119,7 @@ impl Dispatcher {
             let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
             if instance != 0 && held.instance == instance && !listed.contains(&generation) {
-                self.take_back(now, generation, DeliveryEffect::InDoubt);
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
             } else if !held.is_displaced {
                 self.fail_lost_attempt(now, generation, LeaseLoss::ExecutorRestarted);
             }
@@ -156,20 +156,20 @@ impl Dispatcher {
             // If two executors claim the same row, the latest token wins.
             Some(held) => {
                 let is_newest =
-                    held.token == lease.token || held.token < lease.token && lease.is_from_before(&self.term);
+                    held.token == lease.token || held.token < lease.token && lease.is_from_earlier_term(&self.term);
                 let is_same_attempt = held.id == lease.id && held.attempt == lease.attempt;
                 // A lease that is listed twice is held once.
                 if !held.is_working() || held.session == session || !is_same_attempt || !is_newest {
                     return false;
                 }
                 let Lease { lane, position, shard, attempt, fired, .. } = *held;
-                RowLocation { lane, position, shard, attempt, ended_token: None, fired }
+                RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, fired }
             }
             None => match located {
                 Some(row)
                     if row.attempt == lease.attempt
                         && row.position.generation == lease.generation
-                        && row.ended_token < Some(lease.token) =>
+                        && row.last_ended_lease_token < Some(lease.token) =>
                 {
                     row
                 }
@@ -199,9 +199,9 @@ impl Dispatcher {
         if self.topics.lane(lane).is_none() {
             return false;
         }
-        self.hold_row(lane, position);
+        self.exclude_row_from_dispatch(lane, position);
         let instance = self.sessions.get(session).map_or(0, |session| session.instance);
-        let is_inherited = lease.is_from_before(&self.term);
+        let is_inherited = lease.is_from_earlier_term(&self.term);
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
         };
@@ -318,7 +318,7 @@ impl Dispatcher {
             _ => {}
         }
         for lane in topic.lanes.iter_mut().filter(|lane| lane.has_backlog() && topic.shards.members().is_empty()) {
-            lane.delivery_wait = Some(WaitCause::NoExecutor);
+            lane.delivery_wait_cause = Some(WaitCause::NoExecutor);
         }
         // The topic's executors must be notified of their new numbers of shards.
         self.unannounced_topics.insert(id);
@@ -335,7 +335,7 @@ impl Leases {
         held: &[HeldLease],
         source: &dyn RowSource,
     ) -> Result<Vec<Option<RowLocation>>, StoreError> {
-        let is_unknown = |lease: &HeldLease| self.get(lease.generation).is_none() && lease.is_from_before(term);
+        let is_unknown = |lease: &HeldLease| self.get(lease.generation).is_none() && lease.is_from_earlier_term(term);
         let (indexes, keys): (Vec<usize>, Vec<_>) = held
             .iter()
             .enumerate()

@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::dispatcher::types::{Action, Config, Delivery, Origin, OutcomeResult, SessionId, Verdict};
+use crate::dispatcher::types::{Action, Config, Delivery, Origin, OutcomeResult, OutcomeVerdict, SessionId};
 use crate::lane::TopicId;
 use crate::reply::Receipt;
 use crate::time::Uptime;
 
 /// Upper bound on the size of a delivery, excluding its row.
-const DELIVERY_BYTES: usize = 512;
+const DELIVERY_OVERHEAD_BYTES: usize = 512;
 
 /// An executor's stream, or one unary poll.
 #[derive(Debug, Default)]
@@ -130,7 +130,7 @@ impl Sessions {
         session.delivery_count += 1;
         self.poll_deliveries += u64::from(session.is_poll);
         if session.bytes_left != usize::MAX {
-            session.bytes_left = session.bytes_left.saturating_sub(bytes + DELIVERY_BYTES);
+            session.bytes_left = session.bytes_left.saturating_sub(bytes + DELIVERY_OVERHEAD_BYTES);
         }
         *free_credit = if session.bytes_left == 0 { 0 } else { *free_credit - 1 };
         if *free_credit == 0 {
@@ -161,7 +161,7 @@ impl Sessions {
     }
 
     /// Queues the verdict on an outcome, unless its session is closed.
-    pub fn queue_verdict(&mut self, to: Origin, sequence: u64, verdict: Verdict, receipt: Option<Receipt>) {
+    pub fn queue_verdict(&mut self, to: Origin, sequence: u64, verdict: OutcomeVerdict, receipt: Option<Receipt>) {
         if let Origin::Session(session) = to
             && !self.by_id.contains_key(&session)
         {

@@ -28,7 +28,7 @@ pub(super) struct DemandReporter {
     /// The state that was last marked for sending, and when.
     reported: Option<(ShareState, Uptime)>,
     /// Whether `latest` must be sent.
-    pub is_due: bool,
+    pub must_send: bool,
 }
 
 impl DemandReporter {
@@ -38,14 +38,14 @@ impl DemandReporter {
         match self.reported {
             Some((reported, _)) if reported == state => return None,
             Some((reported, at))
-                if !self.is_due && coarse_state(reported) == coarse_state(state) && now < at.after(REPORT_DELAY) =>
+                if !self.must_send && coarse_state(reported) == coarse_state(state) && now < at.after(REPORT_DELAY) =>
             {
                 return Some(at.after(REPORT_DELAY));
             }
             _ => {}
         }
         self.reported = Some((state, now));
-        self.is_due = true;
+        self.must_send = true;
         None
     }
 }
@@ -84,8 +84,8 @@ impl LaneState {
             unread_rows += unreleased;
         }
         if ready + unread_rows == 0 {
-            self.delivery_wait = None;
-            self.firing_wait = None;
+            self.delivery_wait_cause = None;
+            self.firing_wait_cause = None;
         }
         self.waiting_count = Some((self.cursor, unread_rows));
         Ok(ready + unread_rows)
@@ -129,7 +129,7 @@ impl TopicState {
     /// full.
     pub(super) fn update_demand(&mut self, now: Uptime, waiting: u32) -> Option<Uptime> {
         let used = self.slots_used();
-        let free = self.slots_free();
+        let free = self.free_concurrency_slots();
         let tokens = self.available_rate_tokens(now);
         let limit_share = self.limit_share.as_deref_mut()?;
         let settings = &self.info.settings;
@@ -178,7 +178,7 @@ impl Dispatcher {
                 continue;
             };
             let Some(state) = limit_share.reporter.latest else { continue };
-            if std::mem::take(&mut limit_share.reporter.is_due) || all {
+            if std::mem::take(&mut limit_share.reporter.must_send) || all {
                 if let Some((reported, _)) = &mut limit_share.reporter.reported {
                     *reported = state;
                 }

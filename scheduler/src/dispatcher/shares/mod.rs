@@ -92,7 +92,7 @@ impl TopicState {
     }
 
     /// Returns how many more deliveries the concurrency limit allows, or `None` if there is no limit.
-    pub(super) fn slots_free(&self) -> Option<u32> {
+    pub(super) fn free_concurrency_slots(&self) -> Option<u32> {
         let settings = &self.info.settings;
         match self.limit_share.as_ref().and_then(|limit_share| limit_share.part_in_force(|share| share.concurrency)) {
             Some(part) => (settings.concurrency_total > 0).then(|| part.granted.saturating_sub(self.slots_used())),
@@ -101,9 +101,9 @@ impl TopicState {
         }
     }
 
-    /// Like `slots_free`, but no slot is free until the share lists all of the topic's executors.
-    pub(super) fn slots_usable(&self, sessions: &Sessions) -> Option<u32> {
-        let free = self.slots_free()?;
+    /// Like `free_concurrency_slots`, but no slot is free until the share lists all of the topic's executors.
+    pub(super) fn usable_concurrency_slots(&self, sessions: &Sessions) -> Option<u32> {
+        let free = self.free_concurrency_slots()?;
         let Some(limit_share) = self.limit_share.as_ref().filter(|_| free > 0) else { return Some(free) };
         let mut members = self.shards.members().iter().filter_map(|member| sessions.get(member.session));
         Some(if members.all(|session| limit_share.lists_executor(&session.executor, session.is_poll)) {
@@ -308,7 +308,7 @@ impl Dispatcher {
         if is_new && assignment.settings_version == limit_share.settings_version {
             limit_share.assignment = Some(assignment);
         } else {
-            limit_share.reporter.is_due = true;
+            limit_share.reporter.must_send = true;
         }
     }
 

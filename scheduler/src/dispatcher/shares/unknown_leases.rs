@@ -30,8 +30,8 @@ pub struct UnknownLeases {
     absent_executors: BTreeSet<String>,
     /// Whether executors that the share does not list, such as polling workers, may hold leases too.
     has_unlisted_executors: bool,
-    adopted: BTreeSet<Generation>,
-    is_scanned: bool,
+    adopted_leases: BTreeSet<Generation>,
+    has_scanned_lanes: bool,
 }
 
 impl UnknownLeases {
@@ -45,7 +45,7 @@ impl UnknownLeases {
             has_unlisted_executors: has_unlisted,
             ..UnknownLeases::default()
         };
-        unknown_leases.end_if_complete();
+        unknown_leases.clear_if_all_known();
         unknown_leases
     }
 
@@ -65,15 +65,15 @@ impl UnknownLeases {
     /// Records that an executor has listed all its leases.
     pub fn record_hello(&mut self, executor: &str) {
         self.absent_executors.remove(executor);
-        self.end_if_complete();
+        self.clear_if_all_known();
     }
 
     /// Records that a lease of an earlier term is now known. It accounts for one slot, because a leader reuses a slot
     /// only after the log has decided the outcome.
     pub fn adopt(&mut self, generation: Generation) {
-        if self.count > 0 && self.adopted.insert(generation) {
+        if self.count > 0 && self.adopted_leases.insert(generation) {
             self.count -= 1;
-            self.end_if_complete();
+            self.clear_if_all_known();
         }
     }
 
@@ -91,7 +91,7 @@ impl UnknownLeases {
         watermark: Timestamp,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
-        if self.count > 0 && !self.is_scanned {
+        if self.count > 0 && !self.has_scanned_lanes {
             let mut unended_rows = 0;
             let count_max = self.count as usize;
             for lane in lanes {
@@ -100,7 +100,8 @@ impl UnknownLeases {
                 while from <= to {
                     let mut rows = Vec::new();
                     let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
-                    unended_rows += rows.iter().filter(|row| !self.adopted.contains(&row.position.generation)).count();
+                    unended_rows +=
+                        rows.iter().filter(|row| !self.adopted_leases.contains(&row.position.generation)).count();
                     let lease = rows.first().map(|oldest| lease_history.longest_for_due_time(oldest.position.due));
                     if let Some(lease) = lease.filter(|lease| *lease > Delay::ZERO) {
                         self.expires_at = self.expires_at.max(now.after(lease).after(lease_slack));
@@ -114,16 +115,16 @@ impl UnknownLeases {
                 }
             }
             self.count = unended_rows.min(count_max) as u32;
-            self.is_scanned = true;
+            self.has_scanned_lanes = true;
         }
         if now >= self.expires_at {
             self.count = 0;
         }
-        self.end_if_complete();
+        self.clear_if_all_known();
         Ok(())
     }
 
-    fn end_if_complete(&mut self) {
+    fn clear_if_all_known(&mut self) {
         if self.count == 0 || (self.absent_executors.is_empty() && !self.has_unlisted_executors) {
             *self = UnknownLeases::default();
         }

@@ -33,7 +33,7 @@ pub(super) enum ChildState {
     Pending,
     DeadLetter,
     Completed,
-    Dropped,
+    DroppedDeadLetter,
     Cancelled,
 }
 
@@ -41,10 +41,12 @@ impl ApplyContext<'_, '_> {
     /// Closes a parent. A duplicate request changes nothing, so that it cannot close a later parent with the same id.
     pub(crate) fn close_children(&mut self, command: &CloseChildren) -> Result<Reply, CommandError> {
         let CloseChildren { namespace, id, request_id, .. } = command;
-        self.request_window.validate(request_id)?;
+        self.deduplication_window.validate(request_id)?;
         let mut lookup = self.partition.require_trigger(namespace, id)?;
-        let is_duplicate =
-            self.request_window.receipt_if_duplicate(&lookup.record, request_id, RequestKind::CloseChildren)?.is_some();
+        let is_duplicate = self
+            .deduplication_window
+            .receipt_if_duplicate(&lookup.record, request_id, RequestKind::CloseChildren)?
+            .is_some();
         if !is_duplicate {
             require_generation(&lookup.record, command.expected_generation)?;
         }
@@ -69,7 +71,12 @@ impl ApplyContext<'_, '_> {
             // The deduplication window of a request id that contains no time begins at the time in the stored receipt,
             // so that must be the current time.
             let receipt = Receipt { decided_at: self.partition.now, ..self.partition.current_receipt(&lookup)? };
-            self.request_window.remember(&mut lookup.record.extras, request_id, RequestKind::CloseChildren, &receipt);
+            self.deduplication_window.remember(
+                &mut lookup.record.extras,
+                request_id,
+                RequestKind::CloseChildren,
+                &receipt,
+            );
             self.partition.put_id_record(lookup.hash, &lookup.record);
         }
         Ok(Reply::Closed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
@@ -139,14 +146,14 @@ impl Linker<'_, '_, '_> {
         };
         let mut blocked =
             load_blocked(self.partition, namespace, id, parent.first_generation)?.ok_or_else(|| corrupt("children"))?;
-        self.partition.overlay.delete(&keys::children(blocked.hash));
+        self.partition.overlay.delete(&keys::parent_row(blocked.hash));
         blocked.links.final_child_counts = Some(parent.counts);
         work.count_move(blocked.row_bytes());
         self.unblock_or_store(namespace, blocked)
     }
 
     fn store_parent(&mut self, parent: &Parent) {
-        self.partition.overlay.put(&keys::children(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
+        self.partition.overlay.put(&keys::parent_row(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
         if are_children_finished(parent) {
             self.follow_ups.push(&parent.namespace, FollowUpMoves::FinalizeChildCounts(parent.id.clone()));
         }
@@ -161,7 +168,7 @@ pub(super) fn stop_counting_children(
     links: &TriggerLinks,
 ) {
     if links.waits_for_children() {
-        partition.overlay.delete(&keys::children(IdHash::of(namespace, id)));
+        partition.overlay.delete(&keys::parent_row(IdHash::of(namespace, id)));
     }
 }
 
@@ -178,7 +185,7 @@ pub(super) fn load_parent(
     namespace: &str,
     id: &str,
 ) -> Result<Option<Parent>, StoreError> {
-    links::get(partition.overlay, &keys::children(IdHash::of(namespace, id)))
+    links::get(partition.overlay, &keys::parent_row(IdHash::of(namespace, id)))
 }
 
 fn are_children_finished(parent: &Parent) -> bool {
@@ -189,7 +196,7 @@ fn count_for(parent: &mut Parent, child: ChildState) -> &mut u32 {
     match child {
         ChildState::Pending => &mut parent.counts.pending,
         ChildState::DeadLetter if parent.wait_for_dead_letters => &mut parent.counts.pending,
-        ChildState::DeadLetter | ChildState::Dropped => &mut parent.counts.failed,
+        ChildState::DeadLetter | ChildState::DroppedDeadLetter => &mut parent.counts.failed,
         ChildState::Completed => &mut parent.counts.completed,
         ChildState::Cancelled => &mut parent.counts.cancelled,
     }

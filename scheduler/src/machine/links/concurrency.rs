@@ -71,9 +71,9 @@ impl Linker<'_, '_, '_> {
             return Ok(true);
         }
         // Requests may name different limits for one key. The newest request decides.
-        if links.limit_generation >= key.row.limit_generation {
+        if links.limit_set_by_generation >= key.row.limit_set_by_generation {
             key.row.limit = concurrency.limit;
-            key.row.limit_generation = links.limit_generation;
+            key.row.limit_set_by_generation = links.limit_set_by_generation;
         }
         let limit = key.row.limit as usize;
         // The limit may have been lowered. With `Position::MIN`, every holder that has not fired can lose its slot.
@@ -121,7 +121,7 @@ impl Linker<'_, '_, '_> {
         links.queue_due_ms = if due > self.partition.now { due.as_millis() } else { old_links.queue_due_ms };
         let mut key = load_key(self.partition, &command.namespace, &concurrency.key)?;
         key.row.limit = concurrency.limit;
-        key.row.limit_generation = links.limit_generation;
+        key.row.limit_set_by_generation = links.limit_set_by_generation;
         key.add_holder(ConcurrencyKeyMember {
             id: command.id.clone(),
             queue_due_ms: links.queue_due_ms,

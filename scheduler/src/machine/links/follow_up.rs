@@ -75,7 +75,7 @@ impl FollowUpQueue {
     }
 
     /// Queues the passing of a result to its dependents, if there are any.
-    pub(super) fn push_result(&mut self, namespace: &str, ending: DependencyEnding) {
+    pub(super) fn push_dependency_ending(&mut self, namespace: &str, ending: DependencyEnding) {
         if !ending.dependents.is_empty() {
             self.push(namespace, FollowUpMoves::PassResultToDependents(Box::new(ending)));
         }

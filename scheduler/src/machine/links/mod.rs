@@ -92,7 +92,7 @@ impl Linker<'_, '_, '_> {
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
             links.queue_due_ms = QUEUE_DUE_UNSET;
-            links.limit_generation = links.first_generation;
+            links.limit_set_by_generation = links.first_generation;
         }
         let parent = self.add_child(namespace, &links)?;
         for dependency in requested_links.depends_on {
@@ -130,7 +130,7 @@ impl Linker<'_, '_, '_> {
         }
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
-            links.limit_generation = self.partition.generation().number();
+            links.limit_set_by_generation = self.partition.generation().number();
         }
         dependencies::omit_oversized_outputs(payload, &mut links.dependencies);
         Ok(Some(links))
@@ -198,7 +198,7 @@ impl Linker<'_, '_, '_> {
         }
         self.recount_child(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
         let result = Dependency::ended(id.to_owned(), Outcome::DeadLettered, Bytes::new());
-        self.follow_ups.push_result(
+        self.follow_ups.push_dependency_ending(
             namespace,
             DependencyEnding { dependency: result, may_be_requeued: true, dependents: links.dependents.clone() },
         );
@@ -260,11 +260,11 @@ impl Linker<'_, '_, '_> {
         stop_counting_children(self.partition, namespace, &result.id, &links);
         let (from, to) = match result.outcome() {
             Some(Outcome::Completed) => (ChildState::Pending, ChildState::Completed),
-            Some(Outcome::DeadLettered) => (ChildState::DeadLetter, ChildState::Dropped),
+            Some(Outcome::DeadLettered) => (ChildState::DeadLetter, ChildState::DroppedDeadLetter),
             _ => (ChildState::Pending, ChildState::Cancelled),
         };
         self.recount_child(namespace, &links, from, to)?;
-        self.follow_ups.push_result(
+        self.follow_ups.push_dependency_ending(
             namespace,
             DependencyEnding { dependency: result, may_be_requeued: false, dependents: links.dependents },
         );
@@ -340,7 +340,7 @@ fn links_of(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Result<Op
 
 fn add_to_linked_count(partition: &mut PartitionWriter<'_, '_>, topic: TopicId, delta: i64) {
     partition.overlay.add_to_counter(&keys::linked_counter(topic), delta);
-    partition.cache.record_links(topic);
+    partition.cache.mark_may_have_links(topic);
 }
 
 fn namespace_of(partition: &PartitionWriter<'_, '_>, lane: LaneId) -> Result<String, StoreError> {

@@ -10,7 +10,7 @@ use crate::read;
 use crate::record::{Topic, default_topic_settings, encode_deleted_version};
 use crate::reply::{Refusal, Reply};
 
-use super::settings::store_topic;
+use super::settings::store_topic_and_update_marks;
 use super::share;
 
 pub(crate) fn delete_topic(
@@ -21,8 +21,8 @@ pub(crate) fn delete_topic(
     check::namespace(namespace)?;
     check::topic_name(name)?;
     // New topics start above this version, so that a partition that still has the deleted row accepts their settings.
-    if version > read::deleted_topic_version(partition.overlay)? {
-        partition.overlay.put(&keys::deleted_topic_version(), encode_deleted_version(version));
+    if version > read::highest_deleted_topic_version(partition.overlay)? {
+        partition.overlay.put(&keys::highest_deleted_topic_version(), encode_deleted_version(version));
     }
     let Some(mut topic) = partition.topics.find(namespace, name).cloned() else { return Ok(Reply::Done) };
     if topic.version > 0 && version <= topic.version {
@@ -38,6 +38,6 @@ pub(crate) fn delete_topic(
     let deleted = !settings.paused && read::unfinished_count(partition.overlay, id)? == 0;
     // `idle` means that a sweep has found the topic empty, so that its number may be reused.
     partition.topics.replace(Topic { settings, version, deleted, idle: false, ..topic });
-    store_topic(partition, id, partition.current_position());
+    store_topic_and_update_marks(partition, id, partition.current_position());
     Ok(Reply::Done)
 }

@@ -15,7 +15,7 @@ use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use super::limits as topic_limits;
 use super::limits::{TOPICS_MAX, TopicLimits};
-use super::settings::store_topic;
+use super::settings::store_topic_and_update_marks;
 
 /// Maximum number of idle topics checked for one new topic. Some may be in use again.
 const IDLE_CANDIDATES_MAX: usize = 16;
@@ -72,7 +72,7 @@ pub(crate) fn find_or_create_topic(
     if namespace_paused {
         // Pause just before this command, so that the trigger that creates the topic does not fire either.
         let generation = Generation::from_number(partition.generation().number() - 1);
-        store_topic(partition, id, Position { due: partition.now, generation });
+        store_topic_and_update_marks(partition, id, Position { due: partition.now, generation });
     }
     Ok(id)
 }

@@ -63,7 +63,7 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
         topic.settings = settings;
         topic.version = command.version;
     });
-    store_topic(partition, id, partition.current_position());
+    store_topic_and_update_marks(partition, id, partition.current_position());
     Ok(Reply::Done)
 }
 
@@ -97,7 +97,7 @@ pub(crate) fn set_pause(partition: &mut PartitionWriter<'_, '_>, command: &SetPa
         partition.topics.change(id, |topic| {
             command.apply_if_newer(&mut topic.settings);
         });
-        store_topic(partition, id, partition.current_position());
+        store_topic_and_update_marks(partition, id, partition.current_position());
     }
     Ok(Reply::Done)
 }
@@ -135,7 +135,7 @@ fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> R
     }
     for (id, paused) in changed_topics {
         partition.topics.change(id, |topic| topic.namespace_paused = paused);
-        store_topic(partition, id, partition.current_position());
+        store_topic_and_update_marks(partition, id, partition.current_position());
     }
     Ok(Reply::Done)
 }
@@ -147,16 +147,19 @@ pub(crate) fn hold_back_lane_if_needed(
     lane: LaneId,
 ) -> Result<(), CommandError> {
     let marks = partition.topics.lane_marks(lane);
-    if lane.class().needs_level_0_4() && marks.released.is_none() && partition.topic_of(lane)?.is_held_back() {
+    if lane.class().needs_level_0_4()
+        && marks.released.is_none()
+        && partition.topic_of(lane)?.is_paused_or_rate_limited()
+    {
         partition.set_lane_marks(lane, LaneMarks { released: Some(partition.current_position()), ..marks });
     }
     Ok(())
 }
 
 /// Writes a changed topic, and starts or stops holding back its lanes at `position`.
-pub(crate) fn store_topic(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
+pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
     let Some(topic) = partition.topics.topic(id) else { return };
-    let is_held_back = topic.is_held_back();
+    let is_held_back = topic.is_paused_or_rate_limited();
     partition.overlay.put(&keys::topic(id), topic.encode());
     let has_all_lanes = partition.feature_level >= LEVEL_0_4;
     for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.needs_level_0_4()) {

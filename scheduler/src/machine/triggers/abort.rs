@@ -60,7 +60,7 @@ impl ApplyContext<'_, '_> {
             ..old_receipt
         };
         let mut record = lookup.record;
-        self.request_window.remember(&mut record.extras, &request_id, RequestKind::Abort, &receipt);
+        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Abort, &receipt);
         if outcome == Outcome::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }

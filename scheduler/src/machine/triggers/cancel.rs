@@ -27,9 +27,9 @@ impl ApplyContext<'_, '_> {
         let mut record = lookup.record;
         let receipt = cancellation_receipt(self.partition, &record);
         // Store the request id, so that a duplicate request gets the same receipt.
-        self.request_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
-        let lane = lane_when_unblocked(self.partition, &record)?;
-        self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
+        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
+        let first_attempt_lane = lane_when_unblocked(self.partition, &record)?;
+        self.end_individually(lookup.hash, &id, record, first_attempt_lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }

@@ -61,10 +61,10 @@ impl ApplyContext<'_, '_> {
     ) -> Result<Reply, CommandError> {
         let request_id = take(&mut command.request_id);
         let fingerprint = command.fingerprint;
-        self.request_window.validate(&request_id)?;
+        self.deduplication_window.validate(&request_id)?;
         let reply = match lookup {
             Some(lookup) => {
-                match self.request_window.reply_if_duplicate(
+                match self.deduplication_window.reply_if_duplicate(
                     &lookup.record,
                     &request_id,
                     RequestKind::Replace,

@@ -21,7 +21,7 @@ struct DeadLetter {
     trigger: Trigger,
     progress: AttemptProgress,
     /// The lane of its first attempt.
-    lane: LaneId,
+    first_attempt_lane: LaneId,
 }
 
 impl ApplyContext<'_, '_> {
@@ -38,7 +38,7 @@ impl ApplyContext<'_, '_> {
             Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
             Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
-        let DeadLetter { lookup, id, mut trigger, lane, .. } = letter;
+        let DeadLetter { lookup, id, mut trigger, first_attempt_lane: lane, .. } = letter;
         trigger.local_time = None;
         // The work is the same, so receivers must see the same idempotency key as before. The field is 0 until the
         // first requeue.
@@ -81,13 +81,13 @@ impl ApplyContext<'_, '_> {
                 Precheck::Proceed(lookup) => load_dead_letter(self.partition, lookup)?,
                 Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Ended(original_receipt)),
             };
-        let DeadLetter { lookup, id, progress, lane, .. } = letter;
+        let DeadLetter { lookup, id, progress, first_attempt_lane: lane, .. } = letter;
         let mut record = lookup.record;
         let failure_receipt = trigger_state::failed_attempt_receipt(record.position, &progress, Outcome::DeadLettered);
         let receipt =
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
-        self.request_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
+        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
         self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
@@ -103,5 +103,5 @@ fn load_dead_letter(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Re
     let progress = trigger_state::attempt_progress(&trigger)?.clone();
     let class = Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?;
     let lane = LaneId::new(lookup.record.lane.topic(), class);
-    Ok(DeadLetter { lookup, id, trigger, progress, lane })
+    Ok(DeadLetter { lookup, id, trigger, progress, first_attempt_lane: lane })
 }

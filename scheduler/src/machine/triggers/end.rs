@@ -16,7 +16,7 @@ impl ApplyContext<'_, '_> {
         hash: IdHash,
         id: &str,
         mut record: IdRecord,
-        lane: LaneId,
+        first_attempt_lane: LaneId,
         receipt: &Receipt,
         mut history: History,
     ) -> Result<(), StoreError> {
@@ -28,20 +28,22 @@ impl ApplyContext<'_, '_> {
         )?;
         self.partition.remove_trigger_row(record.lane, record.position);
         let position = Position { due: receipt.due, generation: receipt.generation };
-        let mut visible_until =
-            trigger_state::visible_until(self.partition.now, self.partition.topic_of(lane)?.settings.retention_ms);
+        let mut visible_until = trigger_state::visible_until(
+            self.partition.now,
+            self.partition.topic_of(first_attempt_lane)?.settings.retention_ms,
+        );
         // An expiry row tells the sweep when to delete an ended trigger. An earlier trigger with this id may still have
         // one, whose key must not be reused.
-        if record.extras.was_restarted {
+        if record.extras.is_id_reused {
             visible_until = self.partition.unused_expiry_time(visible_until, hash)?;
         }
         record.stage = Stage::Ended;
-        record.lane = lane;
+        record.lane = first_attempt_lane;
         record.position = position;
         record.visible_until = visible_until;
         record.extras.final_receipt = Some(StoredReceipt::from(receipt));
         self.partition.put_id_record(hash, &record);
-        self.partition.put_history(hash, encode_history(id, &history), lane, position, visible_until);
+        self.partition.put_history(hash, encode_history(id, &history), first_attempt_lane, position, visible_until);
         Ok(())
     }
 }

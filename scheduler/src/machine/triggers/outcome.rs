@@ -16,7 +16,7 @@ use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
 use crate::record::{AttemptProgress, History, IdRecord, Stage, Trigger, corrupt};
 use crate::reply::{FiringEntry, Outcome, Receipt, Refusal, Reply};
-use crate::state::trigger_state::{self, TriggerState, first_fired};
+use crate::state::trigger_state::{self, TriggerState, first_firing_entry};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
@@ -76,12 +76,12 @@ impl ApplyContext<'_, '_> {
     /// Completes one trigger. The first success of a generation wins, regardless of its fencing token. `hash` is the
     /// hash of the trigger's id, if the caller has already calculated it.
     pub(crate) fn complete(&mut self, command: Complete, hash: Option<IdHash>) -> Result<Reply, CommandError> {
-        let report = check::delivery_ref(command.delivery)?;
+        let delivery = check::delivery_ref(command.delivery)?;
         let output = if self.partition.feature_level >= LEVEL_0_4 { command.output } else { Bytes::new() };
         check::output(&output)?;
-        let hash = hash.unwrap_or_else(|| IdHash::of(&report.namespace, &report.id));
+        let hash = hash.unwrap_or_else(|| IdHash::of(&delivery.namespace, &delivery.id));
         let lookup = self.partition.look_up_id(hash)?.ok_or(Refusal::NotFound)?;
-        if lookup.record.position.generation.number() != report.generation {
+        if lookup.record.position.generation.number() != delivery.generation {
             return Ok(Reply::Superseded);
         }
         match lookup.state {
@@ -104,29 +104,29 @@ impl ApplyContext<'_, '_> {
             fired: Some(first_attempt.fired),
             outcome: Outcome::Completed,
             decided_at: self.partition.now,
-            executor: report.executor,
-            attempt: report.attempt,
-            token: report.token,
+            executor: delivery.executor,
+            attempt: delivery.attempt,
+            token: delivery.token,
         };
         self.partition.overlay.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
         self.end_individually(
             lookup.hash,
-            &report.id,
+            &delivery.id,
             lookup.record,
             first_attempt.lane,
             &receipt,
             History { output, ..History::default() },
         )?;
-        self.partition.notify_watchers(&report.namespace, &report.id);
+        self.partition.notify_watchers(&delivery.namespace, &delivery.id);
         Ok(Reply::Decided(receipt))
     }
 
     /// Records a failed attempt. The trigger moves to a retry lane, or to the dead letters after its last attempt. A
     /// snooze moves it to a retry lane without using an attempt.
     pub(crate) fn retry(&mut self, command: Retry) -> Result<Reply, CommandError> {
-        let report = check::delivery_ref(command.delivery)?;
+        let delivery = check::delivery_ref(command.delivery)?;
         check::retry_after(command.retry_after_ms)?;
-        let lookup = match find_current_attempt(self.partition, &report)? {
+        let lookup = match find_current_attempt(self.partition, &delivery)? {
             Precheck::Proceed(lookup) => lookup,
             Precheck::ReplyEarly(reply) => return Ok(reply),
         };
@@ -147,22 +147,26 @@ impl ApplyContext<'_, '_> {
         let failed_attempts = if is_snooze && !injected_bugs::is_enabled(Bug::SnoozeUsesAttempt) {
             fired_trigger.failed_attempts
         } else {
-            report.attempt
+            delivery.attempt
         };
         let failure =
-            AttemptFailure { error, executor: report.executor, token: report.token, failed_attempts, no_effect };
-        if !is_snooze && report.attempt >= policy.max_attempts {
-            return self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided);
+            AttemptFailure { error, executor: delivery.executor, token: delivery.token, failed_attempts, no_effect };
+        if !is_snooze && delivery.attempt >= policy.max_attempts {
+            return self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::Decided);
         }
         let generation = lookup.record.position.generation;
         let requested_delay = Delay::from_millis(command.retry_after_ms);
         let delay = match command.retry_after_ms {
             _ if command.retry_after_is_minimum && self.partition.feature_level >= LEVEL_0_4 => {
-                let throttles = if is_snooze { fired_trigger.snoozes } else { 0 };
-                retry::backoff(&policy, generation, retry::backoff_attempt_after_throttles(report.attempt, throttles))
-                    .max(requested_delay)
+                let throttle_count = if is_snooze { fired_trigger.snoozes } else { 0 };
+                retry::backoff(
+                    &policy,
+                    generation,
+                    retry::backoff_attempt_after_throttles(delivery.attempt, throttle_count),
+                )
+                .max(requested_delay)
             }
-            0 => retry::backoff(&policy, generation, report.attempt),
+            0 => retry::backoff(&policy, generation, delivery.attempt),
             _ => requested_delay,
         };
         let not_before = if command.retry_immediately && is_snooze && self.partition.feature_level >= LEVEL_0_4 {
@@ -171,14 +175,14 @@ impl ApplyContext<'_, '_> {
         } else {
             self.partition.now.after(delay)
         };
-        self.move_after_failure(&report.namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)
+        self.move_after_failure(&delivery.namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)
             .map(Reply::Decided)
     }
 
     /// Dead-letters a trigger after a permanent failure.
     pub(crate) fn fail(&mut self, command: Fail) -> Result<Reply, CommandError> {
-        let report = check::delivery_ref(command.delivery)?;
-        let lookup = match find_current_attempt(self.partition, &report)? {
+        let delivery = check::delivery_ref(command.delivery)?;
+        let lookup = match find_current_attempt(self.partition, &delivery)? {
             Precheck::Proceed(lookup) => lookup,
             Precheck::ReplyEarly(reply) => return Ok(reply),
         };
@@ -186,12 +190,12 @@ impl ApplyContext<'_, '_> {
         let error = check::truncate_error(command.error);
         let failure = AttemptFailure {
             error,
-            executor: report.executor,
-            token: report.token,
-            failed_attempts: report.attempt,
+            executor: delivery.executor,
+            token: delivery.token,
+            failed_attempts: delivery.attempt,
             no_effect: false,
         };
-        self.move_to_dead_lane(&report.namespace, lookup, fired_trigger, failure).map(Reply::Decided)
+        self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::Decided)
     }
 
     /// Dead-letters a fired trigger that was not delivered within its late policy.
@@ -322,11 +326,11 @@ impl ApplyContext<'_, '_> {
 /// instead.
 fn find_current_attempt(
     partition: &PartitionWriter<'_, '_>,
-    report: &DeliveryRef,
+    delivery: &DeliveryRef,
 ) -> Result<Precheck<IdLookup, Reply>, CommandError> {
-    let lookup = partition.require_trigger(&report.namespace, &report.id)?;
+    let lookup = partition.require_trigger(&delivery.namespace, &delivery.id)?;
     let position = lookup.record.position;
-    if position.generation.number() != report.generation {
+    if position.generation.number() != delivery.generation {
         return Ok(Precheck::ReplyEarly(Reply::Superseded));
     }
     let failed_attempts = match &lookup.state {
@@ -341,10 +345,10 @@ fn find_current_attempt(
             // After a snooze, several deliveries have the same attempt number, and only the token distinguishes
             // them.
             let is_snoozed = progress.snoozes > 0;
-            if (is_snoozed || progress.failed_attempts == report.attempt) && progress.token == report.token {
+            if (is_snoozed || progress.failed_attempts == delivery.attempt) && progress.token == delivery.token {
                 return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
             }
-            if is_snoozed && report.token < progress.token {
+            if is_snoozed && delivery.token < progress.token {
                 return Ok(Precheck::ReplyEarly(Reply::Superseded));
             }
             if !partition.topics.lane_marks(lookup.record.lane).has_fired(position, partition.now) {
@@ -354,7 +358,7 @@ fn find_current_attempt(
         }
     };
     let is_current =
-        report.attempt == failed_attempts.saturating_add(1) || injected_bugs::is_enabled(Bug::AcceptsOldAttempts);
+        delivery.attempt == failed_attempts.saturating_add(1) || injected_bugs::is_enabled(Bug::AcceptsOldAttempts);
     Ok(if is_current { Precheck::Proceed(lookup) } else { Precheck::ReplyEarly(Reply::Superseded) })
 }
 
@@ -384,7 +388,7 @@ fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdLookup) -> Result<
     let first_attempt = FirstAttempt {
         lane: LaneId::new(record.lane.topic(), class),
         due: Timestamp::from_millis(progress.first_due_ms),
-        fired: first_fired(progress),
+        fired: first_firing_entry(progress),
     };
     let AttemptProgress { failed_attempts, snoozes, expired_leases, .. } = *progress;
     Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })

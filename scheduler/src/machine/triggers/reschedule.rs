@@ -83,7 +83,7 @@ impl ApplyContext<'_, '_> {
         trigger.progress = None;
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
-        self.request_window.remember(&mut record.extras, request_id, kind, &receipt);
+        self.deduplication_window.remember(&mut record.extras, request_id, kind, &receipt);
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;

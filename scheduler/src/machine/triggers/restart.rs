@@ -41,7 +41,7 @@ impl ApplyContext<'_, '_> {
         }
         record.visible_until = Timestamp::MIN;
         record.extras.final_receipt = None;
-        record.extras.was_restarted = true;
+        record.extras.is_id_reused = true;
         Ok(record)
     }
 }

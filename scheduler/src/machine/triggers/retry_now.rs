@@ -43,7 +43,7 @@ impl ApplyContext<'_, '_> {
             self.partition.notify_watchers(&namespace, &id);
         }
         // Store the reply in the id's row, to answer a duplicate of this request.
-        self.request_window.remember(&mut record.extras, &request_id, RequestKind::RetryNow, &receipt);
+        self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::RetryNow, &receipt);
         self.partition.put_id_record(lookup.hash, &record);
         Ok(Reply::Moved(receipt))
     }

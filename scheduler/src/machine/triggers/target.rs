@@ -27,9 +27,11 @@ impl ApplyContext<'_, '_> {
         request_id: &Bytes,
         kind: RequestKind,
     ) -> Result<Precheck<IdLookup, Receipt>, CommandError> {
-        self.request_window.validate(request_id)?;
+        self.deduplication_window.validate(request_id)?;
         let lookup = self.partition.require_trigger(namespace, id)?;
-        if let Some(original_receipt) = self.request_window.receipt_if_duplicate(&lookup.record, request_id, kind)? {
+        if let Some(original_receipt) =
+            self.deduplication_window.receipt_if_duplicate(&lookup.record, request_id, kind)?
+        {
             return Ok(Precheck::ReplyEarly(original_receipt));
         }
         require_generation(&lookup.record, expected_generation)?;

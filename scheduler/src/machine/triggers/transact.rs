@@ -25,7 +25,7 @@ impl ApplyContext<'_, '_> {
         let changes =
             changes.ok_or_else(|| CommandError::Halt("an operation of a kind this build does not know".into()))?;
         let operations = hash_operations(changes)?;
-        self.request_window.validate(&request_id)?;
+        self.deduplication_window.validate(&request_id)?;
         let fingerprint = fingerprint(&operations);
         if let Some(replies) = self.replies_if_duplicate(&operations, &request_id, fingerprint)? {
             return Ok(Reply::Transacted { replies, replayed: true });
@@ -66,7 +66,7 @@ impl ApplyContext<'_, '_> {
         let mut replies = Vec::new();
         for HashedOperation { change, hash } in operations {
             if let Some(lookup) = self.partition.look_up_id(*hash)?
-                && let Some(original_reply) = self.request_window.reply_if_duplicate(
+                && let Some(original_reply) = self.deduplication_window.reply_if_duplicate(
                     &lookup.record,
                     request_id,
                     RequestKind::Transact,

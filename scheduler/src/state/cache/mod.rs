@@ -61,19 +61,19 @@ impl ApplyCache {
         })
     }
 
-    pub fn record_run(&mut self, lane: LaneId) {
+    pub fn mark_may_have_runs(&mut self, lane: LaneId) {
         self.lanes_with_runs.insert(lane);
     }
 
-    pub fn record_release(&mut self, lane: LaneId) {
+    pub fn mark_may_have_releases(&mut self, lane: LaneId) {
         self.lanes_with_releases.insert(lane);
     }
 
-    pub fn record_links(&mut self, topic: TopicId) {
+    pub fn mark_may_have_links(&mut self, topic: TopicId) {
         self.topics_with_links.insert(topic);
     }
 
-    pub fn record_campaigns(&mut self, topic: TopicId) {
+    pub fn mark_may_have_campaigns(&mut self, topic: TopicId) {
         self.topics_with_campaigns.insert(topic);
     }
 

@@ -82,7 +82,7 @@ fn missing_and_unreadable_rows_of_links_are_reported() {
     let new: Vec<_> = whole.rows().keys().filter(|key| key[0] >= keys::LINKED_COUNT).collect();
     let tags = [
         keys::LINKED_COUNT,
-        keys::CHILDREN,
+        keys::PARENT_ROW,
         keys::CONCURRENCY_KEY,
         keys::CONCURRENCY_QUEUE,
         keys::CONCURRENCY_QUEUE,
@@ -101,7 +101,7 @@ fn missing_and_unreadable_rows_of_links_are_reported() {
 fn inconsistent_links_are_reported() {
     let whole = partition();
     let links = |id, change: fn(&mut TriggerLinks)| trigger(&whole, id, |links| change(links.as_mut().unwrap()));
-    let parent = |change: fn(&mut Parent)| changed(&whole, &keys::children(hash("p")), change);
+    let parent = |change: fn(&mut Parent)| changed(&whole, &keys::parent_row(hash("p")), change);
     let key = |change: fn(&mut ConcurrencyKey)| changed(&whole, &keys::concurrency_key(hash("k")), change);
     let third = keys::concurrency_queue(hash("k"), at(3 * MINUTE, 1, 8));
     let copy = |from: &[u8], to: &[u8]| put(to, whole.rows()[from].to_vec());
@@ -127,7 +127,7 @@ fn inconsistent_links_are_reported() {
         (parent(|row| row.wait_for_dead_letters = true), "\"p\" has 2 pending"),
         (parent(|row| row.first_generation -= 1), "their counts are missing"),
         (parent(|row| row.first_generation -= 1), "does not wait for children"),
-        (copy(&keys::children(hash("p")), &keys::children(hash("q"))), "does not wait for children"),
+        (copy(&keys::parent_row(hash("p")), &keys::parent_row(hash("q"))), "does not wait for children"),
         (key(|row| row.holders.clear()), "has no slot of the key \"k\""),
         (key(|row| row.holders.extend(row.queue_head.clone())), "\"second\", which needs no slot"),
         (key(|row| row.holders.extend(row.holders.clone())), "out of order"),
@@ -159,7 +159,7 @@ fn only_a_follow_up_excuses_a_trigger_without_an_obstacle() {
     let whole = partition();
     let free_slot = vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut ConcurrencyKey| row.limit = 2)];
     let no_child = vec![
-        changed(&whole, &keys::children(hash("p")), |row: &mut Parent| row.counts.pending = 0),
+        changed(&whole, &keys::parent_row(hash("p")), |row: &mut Parent| row.counts.pending = 0),
         trigger(&whole, "child", |links| links.as_mut().unwrap().parent.clear()),
     ];
     for (damage, right, wrong) in [

@@ -254,7 +254,7 @@ fn inconsistent_rows_are_reported() {
         (put(&[0x07, 1], ""), "unknown tag 0x07"),
         (put(&[0x25, 1], ""), "unknown tag 0x25"),
         (put(&keys::erasure(1), ""), "cannot be read"),
-        (put(&keys::deleted_topic_version(), ""), "cannot be read"),
+        (put(&keys::highest_deleted_topic_version(), ""), "cannot be read"),
         (deleted(0), "triggers have not ended"),
         (deleted(1), "above the stored highest"),
         (put(&keys::namespace("shop"), ""), "namespace row cannot be read"),

@@ -54,7 +54,7 @@ fn only_dependents_that_still_wait_count_towards_the_limit() {
 #[test]
 fn a_parent_has_at_most_a_million_children() {
     let mut linked = Linked::with([new("p", parent(false))]);
-    let (store, key) = (&mut linked.partition.store, keys::children(IdHash::of(NAMESPACE, "p")).to_vec());
+    let (store, key) = (&mut linked.partition.store, keys::parent_row(IdHash::of(NAMESPACE, "p")).to_vec());
     let mut row: Parent = links::get(store, &key).unwrap().unwrap();
     (row.counts.completed, row.counts.failed, row.counts.cancelled) = (999_997, 1, 1);
     store.write(vec![Write::Put { key, value: links::encode(&row) }]);

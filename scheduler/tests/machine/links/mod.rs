@@ -116,7 +116,7 @@ fn assert_verified(store: &MemoryStore) {
 fn assert_no_links(store: &MemoryStore) {
     let is_left = |(key, value): &(&Vec<u8>, &Bytes)| match key[0] {
         keys::LINKED_COUNT => value.iter().any(|byte| *byte != 0),
-        tag => [keys::CHILDREN, keys::CONCURRENCY_KEY, keys::CONCURRENCY_QUEUE, keys::FOLLOW_UP].contains(&tag),
+        tag => [keys::PARENT_ROW, keys::CONCURRENCY_KEY, keys::CONCURRENCY_QUEUE, keys::FOLLOW_UP].contains(&tag),
     };
     assert_eq!(store.rows().iter().find(is_left), None);
 }

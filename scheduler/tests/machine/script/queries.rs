@@ -83,7 +83,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
         }
         "lane" => {
-            let lane = read::lane(store, words.lane(machine)).unwrap();
+            let lane = read::lane_marks(store, words.lane(machine)).unwrap();
             assert_eq!(lane, machine.topics().lane_marks(words.lane(machine)), "line {line}: the mirror differs");
             let released = lane.released.map_or("all".to_owned(), show_position);
             format!(

@@ -26,7 +26,7 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
         send_at_local: gift.send_at_local.clone().map(local_time_to_proto),
         state: state_to_proto(gift.state()).into(),
         expires_at: optional_proto_time(gift.expires_at),
-        created: Some(proto_time(gift.created)),
+        created: Some(proto_time(gift.created_at)),
         events: gift.events.into_iter().map(event_to_proto).collect(),
         channel: channel.map_or(v1::Channel::Unspecified, channel_to_proto).into(),
         id: gift.id,

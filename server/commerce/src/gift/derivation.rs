@@ -40,12 +40,12 @@ pub(super) fn derive_secrets(
     fingerprint: u64,
     attempt_number: usize,
 ) -> GiftSecrets {
-    let slot = routing::hash_slot(namespace, &gift.id);
+    let hash_slot = routing::hash_slot(namespace, &gift.id);
     let seed =
-        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_generation(gift), gift.created);
-    let token = link::generate_token_with(slot, derived_byte_source(vault, "link", &seed));
+        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_generation(gift), gift.created_at);
+    let token = link::generate_token_with(hash_slot, derived_byte_source(vault, "link", &seed));
     let mut bytes = derived_byte_source(vault, "code", &seed);
-    let code = codes::generate_with_rng(gift.product().code_form(), slot, || u64::from_be_bytes(bytes()));
+    let code = codes::generate_with_rng(gift.product().code_form(), hash_slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
         link: Some(link::encrypt_token(vault, namespace, &gift.id, &token)),
         code: Some(link::encrypt_code(vault, namespace, &gift.id, &code)),
@@ -88,7 +88,7 @@ mod tests {
     }
 
     fn reserved() -> Gift {
-        Gift { id: "g".into(), created_generation: 1, created: 2, reservation_fingerprint: 3, ..Gift::default() }
+        Gift { id: "g".into(), created_generation: 1, created_at: 2, reservation_fingerprint: 3, ..Gift::default() }
     }
 
     /// Later builds must derive the same values. Otherwise a restore would break the links that were sent before it.

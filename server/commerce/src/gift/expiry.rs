@@ -2,9 +2,9 @@
 //! are resolved to timestamps before a command is proposed.
 
 use domain::product::Product;
+use jiff::Span;
 use jiff::civil::Date;
 use jiff::tz::TimeZone;
-use jiff::Span;
 use node::error::Error;
 use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
@@ -72,7 +72,11 @@ mod tests {
         let zone = TimeZone::get(zone).expect("a zone");
         let all = moments.remind_at.iter().chain([&moments.expires_at]);
         all.map(|ms| {
-            jiff::Timestamp::from_millisecond(*ms as i64).expect("a moment").to_zoned(zone.clone()).datetime().to_string()
+            jiff::Timestamp::from_millisecond(*ms as i64)
+                .expect("a moment")
+                .to_zoned(zone.clone())
+                .datetime()
+                .to_string()
         })
         .collect()
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use domain::gift::{self, Gift, PersonToErase};
+use domain::gift::{self, Gift, PersonIdentifier};
 use node::call::Call;
 use node::cluster::queries::Query;
 use node::error::Error;
@@ -37,7 +37,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {
-                let Some(PersonToErase::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
+                let Some(PersonIdentifier::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
                     return Err(Error::invalid("email", "expected one e-mail address"));
                 };
                 let list = GiftsByEmail { namespace: namespace.clone(), email };
@@ -143,7 +143,7 @@ impl PagedList for GiftsByEmail {
     type Item = v1::Gift;
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
-        let person = PersonToErase::Email(self.email.clone());
+        let person = PersonIdentifier::Email(self.email.clone());
         let has_person = |gift: &Gift| person.matches(gift.sender()) || person.matches(gift.recipient());
         let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::gift_to_proto));
         Ok(gift::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect())

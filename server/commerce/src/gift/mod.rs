@@ -32,7 +32,7 @@ use node::error::Error;
 use node::partition::Partition;
 
 pub use after_restore::pre_restore_secrets;
-pub(crate) use backfill::run as complete_index;
+pub(crate) use backfill::run as backfill_older_gifts;
 pub(crate) use convert::channel_to_proto;
 pub(crate) use link::{code_hash, split_namespace};
 pub use people::KakaoDirectory;

@@ -111,7 +111,7 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
             });
             partition.commit(namespace, command)
         };
-        let gift = collisions::retry(attempt).await?.gift.unwrap_or_default();
+        let gift = collisions::retry_with_new_secret(attempt).await?.gift.unwrap_or_default();
         Ok(v1::TransferGiftResponse { gift: Some(convert::recipient_view(gift)) })
     }
 }

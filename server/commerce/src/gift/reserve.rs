@@ -98,7 +98,7 @@ impl GiftHandler {
     async fn commit_reservation(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new gift counts as one trigger against the namespace's quota, and a retry as none.
-        let _admission = intake
+        let _quota_reservation = intake
             .reserve_quota(|rows| Ok(gift::get(rows, leader.namespace, &command.gift_id)?.is_none().into()))
             .await?;
         let result = leader.replica.commit(leader.namespace, Kind::Reserve(command.clone())).await;

@@ -2,7 +2,7 @@
 //! number, and refund a gift.
 
 use domain::CommandOutcome;
-use domain::gift::{self, PhoneCorrection, Support, SupportAction, SupportCommand};
+use domain::gift::{self, GiftSupportBusiness, PhoneCorrection, SupportAction, SupportCommand};
 use node::error::Error;
 use node::validate::Violations;
 use proto::gift::v1;
@@ -31,7 +31,7 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         let corrected = phone.is_some();
         let SupportResult { gift, receipt, replayed } = match phone {
             Some(phone) => self.correct_phone(leader, command, phone).await?,
-            None => collisions::retry(|_| self.resend(leader, command.clone())).await?,
+            None => collisions::retry_with_new_secret(|_| self.resend(leader, command.clone())).await?,
         };
         Ok(v1::ResendGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed, corrected })
     }
@@ -70,7 +70,7 @@ impl GiftHandler {
             };
             commit(leader, SupportCommand { kind: Some(SupportAction::CorrectPhone(correction)), ..command.clone() })
         };
-        collisions::retry(attempt).await
+        collisions::retry_with_new_secret(attempt).await
     }
 }
 
@@ -103,7 +103,7 @@ struct SupportResult {
 
 async fn commit(leader: LeaderContext<'_>, command: SupportCommand) -> Result<SupportResult, Error> {
     let CommandOutcome { answer, replayed, log_index, time } =
-        leader.replica.commit_business_command::<Support>(leader.namespace, command).await?;
+        leader.replica.commit_business_command::<GiftSupportBusiness>(leader.namespace, command).await?;
     let decided = Some(proto_time(time));
     let receipt = v1::GiftReceipt { partition: leader.replica.number(), log_index, decided };
     Ok(SupportResult { gift: convert::gift_to_proto(answer), receipt, replayed })

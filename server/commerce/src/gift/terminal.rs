@@ -161,7 +161,7 @@ impl GiftHandler {
             }
             _ => {}
         });
-        let decision = result?.terminal_verdict.unwrap_or_default();
+        let decision = result?.terminal_decision.unwrap_or_default();
         if decision.locks_terminal {
             metrics::increment(metrics::TERMINALS_LOCKED);
             tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");

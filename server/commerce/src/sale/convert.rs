@@ -42,7 +42,7 @@ pub(super) fn order_to_proto(
         events: order.events.iter().map(event_to_proto).collect(),
         attention: order.attention,
         version: order.version,
-        placed: Some(proto_time(order.placed)),
+        placed: Some(proto_time(order.placed_at)),
         number: order.number,
         units: order.units,
         cancelled_units: order.cancelled_units(),
@@ -86,7 +86,7 @@ pub(super) fn voucher_to_proto(
         .get(index)
         .ok_or_else(|| Error::Internal(format!("order {} has no voucher {index}", order.id)))?;
     let state = order.voucher_state(voucher, now, feature_level);
-    let has_no_expiry = state == VoucherState::Issued && order.is_postponed(feature_level);
+    let has_no_expiry = state == VoucherState::Issued && order.is_show_postponed(feature_level);
     let state = same_variant!(state, VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
     let ciphertext = voucher.code.as_ref().map(|code| &code.ciphertext[..]).unwrap_or_default();
     let code = vault.map(|vault| decrypt_code(vault, namespace, &order.sale, &order.id, ciphertext));

@@ -21,7 +21,7 @@ use crate::watch::WatchedRecord;
 
 /// The id of a stream's final event. EventSource reconnects with this id when the stream ends, and gets 204, which
 /// stops it.
-const LAST_EVENT_ID: &str = "last";
+const FINAL_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
 /// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
@@ -117,7 +117,9 @@ fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
         Err(error) => {
             let close = socket::close_frame_for(&error);
             vec![
-                Message::text(json!({ "problem": Problem::from(error).for_request(uri.path(), "") }).to_string()),
+                Message::text(
+                    json!({ "problem": Problem::from(error).with_path_and_request_id(uri.path(), "") }).to_string(),
+                ),
                 close,
             ]
         }
@@ -132,11 +134,11 @@ fn event_response<T: WatchedRecord + prost::Name>(
     headers: &HeaderMap,
     (first, rest): StartedWatch<T>,
 ) -> Response {
-    if headers.get("last-event-id").is_some_and(|id| id == LAST_EVENT_ID) {
+    if headers.get("last-event-id").is_some_and(|id| id == FINAL_EVENT_ID) {
         return StatusCode::NO_CONTENT.into_response();
     }
     api.event_stream_response(uri.path().to_owned(), first, rest, move |record| {
         let event = sse::event(name, &protojson::to_http_json(&record).unwrap_or_default());
-        if record.is_final() { event.id(LAST_EVENT_ID) } else { event }
+        if record.is_final() { event.id(FINAL_EVENT_ID) } else { event }
     })
 }

@@ -128,7 +128,7 @@ fn write_waiting_line_metrics(page: &mut MetricsPage, sales: &[(String, Answer)]
     page.begin_gauge(LINE_ACTIVE_MAX, "Maximum number of active users of a line. Labels: namespace, sale.");
     lines.iter().for_each(|(labels, active_max, _)| page.add_sample(labels, f64::from(*active_max)));
     page.begin_counter(LINE_ENTERED, "Users who entered a sale through its line. Labels: namespace, sale.");
-    lines.iter().for_each(|(labels, _, line)| page.add_sample(labels, line.entered as f64));
+    lines.iter().for_each(|(labels, _, line)| page.add_sample(labels, line.entered_total as f64));
 }
 
 /// Writes the outcomes of order payments, across all sales.

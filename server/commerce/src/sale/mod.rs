@@ -74,14 +74,18 @@ pub(crate) struct SaleMemory {
 }
 
 impl SaleHandler {
-    async fn commit_sale(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<CommandOutcome<sale::Answer>, Error> {
+    async fn commit_sale_command(
+        &self,
+        leader: LeaderContext<'_>,
+        kind: Kind,
+    ) -> Result<CommandOutcome<sale::Answer>, Error> {
         leader.replica.commit_business_command::<Sales>(leader.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
     async fn change_order(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
         let vault = self.node.commerce_vault()?;
-        let order = self.commit_sale(leader, kind).await?.answer.order.unwrap_or_default();
+        let order = self.commit_sale_command(leader, kind).await?.answer.order.unwrap_or_default();
         order_with_codes(leader, order, vault)
     }
 }
@@ -116,7 +120,7 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
         sale::check_sale(&sale, &items).map_err(invalid_field_from_refusal)?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
-        let outcome = self.commit_sale(leader, Kind::Put(command)).await?;
+        let outcome = self.commit_sale_command(leader, Kind::Put(command)).await?;
         let warnings = warnings::change_warnings(&outcome.answer);
         let sale = settings::sale_to_proto(outcome.answer, leader.replica.current_time());
         Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
@@ -134,7 +138,7 @@ impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
         let (closes_at, closes_local) = settings::resolve_time(&mut v, "closes_at", closes, self.node.time_zones());
         v.finish(())?;
         let command = OpenSale { sale: message.sale_id, closes_at, closes_at_local: closes_local };
-        let outcome = self.commit_sale(leader, Kind::Open(command)).await?;
+        let outcome = self.commit_sale_command(leader, Kind::Open(command)).await?;
         Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }
@@ -145,7 +149,7 @@ impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::CloseSaleRequest,
     ) -> Result<v1::CloseSaleResponse, Error> {
-        let outcome = self.commit_sale(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
+        let outcome = self.commit_sale_command(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
         Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }

@@ -12,9 +12,9 @@ use scheduler::time::{Delay, Timestamp};
 use super::metrics::REPORTED_SALES_MAX;
 
 /// 1 if the partition of a sale has a leader, by `namespace` and `sale`.
-const HAS_LEADER: &str = "bosingak_sale_has_leader";
+const HAS_LEADER_METRIC: &str = "bosingak_sale_has_leader";
 /// Executors of `payment.confirm` for a sale with a price, by `namespace` and `sale`.
-const EXECUTORS: &str = "bosingak_sale_payment_executors";
+const PAYMENT_EXECUTORS_METRIC: &str = "bosingak_sale_payment_executors";
 /// The time before a sale opens from which it has these metrics.
 const REPORT_AHEAD: Delay = Delay::from_secs(600);
 
@@ -23,27 +23,27 @@ pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
     let mut sales_left = REPORTED_SALES_MAX;
     let mut executor_counts = Vec::new();
     page.begin_gauge(
-        HAS_LEADER,
+        HAS_LEADER_METRIC,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for partition in node.partitions().iter().filter_map(Partition::complete_replica).collect::<Vec<_>>() {
+    for replica in node.partitions().iter().filter_map(Partition::complete_replica).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
         let sales =
-            partition.read_local(|rows| upcoming_sales(rows, node.current_time(), sales_left)).unwrap_or_default();
+            replica.read_local(|rows| upcoming_sales(rows, node.current_time(), sales_left)).unwrap_or_default();
         sales_left -= sales.len();
-        let executors = if sales.is_empty() { None } else { payment_executor_namespaces(&partition).await };
+        let executor_namespaces = if sales.is_empty() { None } else { payment_executor_namespaces(&replica).await };
         for (namespace, sale, has_price) in sales {
-            let count = executors
+            let count = executor_namespaces
                 .as_ref()
                 .filter(|_| has_price)
                 .map(|namespaces| namespaces.iter().filter(|served| **served == namespace).count());
             let labels = [("namespace", namespace), ("sale", sale)];
-            page.add_sample(&labels, f64::from(u8::from(partition.has_leader())));
+            page.add_sample(&labels, f64::from(u8::from(replica.has_leader())));
             executor_counts.extend(count.map(|count| (labels, count)));
         }
     }
     page.begin_gauge(
-        EXECUTORS,
+        PAYMENT_EXECUTORS_METRIC,
         "Executors of payment.confirm for a paid sale, from ten minutes before the opening. Labels: namespace, sale.",
     );
     executor_counts.iter().for_each(|(labels, count)| page.add_sample(labels, *count as f64));

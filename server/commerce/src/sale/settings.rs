@@ -268,7 +268,7 @@ fn line_to_proto(terms: LineSettings, line: &LineCounters) -> v1::Line {
         waiting: saturating_u32(line.waiting_count()),
         offered: saturating_u32(line.open_offer_count()),
         active: saturating_u32(line.active),
-        entered: line.entered,
+        entered: line.entered_total,
         rejoin_max: terms.rejoin_max,
         restrict_reads: terms.restrict_reads,
     }

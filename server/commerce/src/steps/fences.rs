@@ -37,20 +37,20 @@ impl StepFences {
     }
 
     /// Blocks the incoming steps of a partition until `release` is called or the hold expires.
-    pub async fn hold_for_backup(self: Arc<Self>, partition: u32, id: u64, term: u64) {
+    pub async fn hold_for_backup(self: Arc<Self>, partition: u32, hold_id: u64, term: u64) {
         // Drop a hold from an earlier term: its backup has failed, and sent the release to another leader.
         self.0.lock().entry(partition).or_default().backup_hold.take_if(|hold| hold.term < term);
         let guard = self.lock_of(partition).write_owned().await;
-        self.0.lock().entry(partition).or_default().backup_hold = Some(BackupHold { id, term, _guard: guard });
+        self.0.lock().entry(partition).or_default().backup_hold = Some(BackupHold { id: hold_id, term, _guard: guard });
         tokio::spawn(async move {
             tokio::time::sleep(BACKUP_HOLD_TIMEOUT).await;
-            self.release(partition, id);
+            self.release(partition, hold_id);
         });
     }
 
     /// Ends a hold, and returns the term in which it began. Returns `None` if it has already ended.
-    pub fn release(&self, partition: u32, id: u64) -> Option<u64> {
-        self.0.lock().get_mut(&partition)?.backup_hold.take_if(|hold| hold.id == id).map(|hold| hold.term)
+    pub fn release(&self, partition: u32, hold_id: u64) -> Option<u64> {
+        self.0.lock().get_mut(&partition)?.backup_hold.take_if(|hold| hold.id == hold_id).map(|hold| hold.term)
     }
 
     fn lock_of(&self, partition: u32) -> Arc<RwLock<()>> {

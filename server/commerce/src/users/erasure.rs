@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, PersonToErase, Privacy, PrivacyAction, PrivacyCommand};
+use domain::gift::{self, GiftPrivacyBusiness, PersonIdentifier, PrivacyAction, PrivacyCommand};
 use domain::users::{self, Kind};
 use node::call::Call;
 use node::error::{Error, invalid_field_from_refusal};
@@ -52,7 +52,7 @@ async fn erase_in_all_partitions(
             }
         }
     }
-    handler.commit_user_command(user_partition, namespace, user, Kind::EndPass(*due)).await.map(drop)
+    handler.commit_user_command(user_partition, namespace, user, Kind::FinishErasurePass(*due)).await.map(drop)
 }
 
 impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
@@ -86,7 +86,7 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
 
 /// Erases a user from the gifts whose recipient has the user's id.
 async fn erase_from_received_gifts(partition: &Partition, namespace: &str, user: &str) -> Result<(), Error> {
-    let person = PersonToErase::RecipientId(user.to_owned());
+    let person = PersonIdentifier::RecipientId(user.to_owned());
     let mut cursor = Some(String::new());
     while let Some(after) = cursor {
         let search = |rows: &dyn Read| {
@@ -99,7 +99,7 @@ async fn erase_from_received_gifts(partition: &Partition, namespace: &str, user:
         let command = PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) };
         // The answer `false` means that a gift has changed since it was read, so the same page is searched again.
         let is_batch_complete =
-            !has_gifts || partition.commit_business_command::<Privacy>(namespace, command).await?.answer;
+            !has_gifts || partition.commit_business_command::<GiftPrivacyBusiness>(namespace, command).await?.answer;
         cursor = if is_batch_complete { next } else { Some(after) };
     }
     Ok(())

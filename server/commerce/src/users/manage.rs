@@ -41,8 +41,9 @@ impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
             return Ok(response);
         }
         let user = find_user(partition, namespace, &user_ref).await?;
-        let password = self.memory.hasher.acquire(call).await?.hash(password).await?;
-        let user = self.commit_user_command(partition, namespace, &user.id, Kind::SetPassword(password)).await?.user;
+        let password_hash = self.memory.hasher.acquire(call).await?.hash(password).await?;
+        let user =
+            self.commit_user_command(partition, namespace, &user.id, Kind::SetPassword(password_hash)).await?.user;
         self.memory.login_throttle.reset(&user.login_hash);
         // A restore from backup brings the old password back. Operators find the affected users by this log line.
         tracing::info!(namespace, user = user.id, "a password was replaced");

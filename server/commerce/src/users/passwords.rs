@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use bytes::Bytes;
-use domain::users::Password;
+use domain::users::PasswordHash;
 use node::call::Call;
 use node::error::Error;
 use subtle::ConstantTimeEq;
@@ -44,18 +44,18 @@ impl PasswordHasher {
 }
 
 impl HashPermit {
-    pub async fn hash(self, password: String) -> Result<Password, Error> {
+    pub async fn hash(self, password: String) -> Result<PasswordHash, Error> {
         self.compute(password, new_salt_and_costs()).await
     }
 
     /// Verifies a password. It takes the same time without a stored hash, so that timing does not reveal whether a
     /// login exists.
-    pub async fn verify(self, password: String, stored: Option<Password>) -> Result<bool, Error> {
+    pub async fn verify(self, password: String, stored: Option<PasswordHash>) -> Result<bool, Error> {
         let stored = stored.unwrap_or_else(new_salt_and_costs);
         Ok(self.compute(password, stored.clone()).await?.hash.ct_eq(&stored.hash).into())
     }
 
-    async fn compute(self, password: String, settings: Password) -> Result<Password, Error> {
+    async fn compute(self, password: String, settings: PasswordHash) -> Result<PasswordHash, Error> {
         node::metrics::increment(node::metrics::PASSWORD_HASHES);
         let HashPermit(permit) = self;
         let computed = tokio::task::spawn_blocking(move || {
@@ -69,7 +69,7 @@ impl HashPermit {
                 &settings.salt,
                 &mut hash,
             )?;
-            Ok::<_, argon2::Error>(Password { hash: hash.into(), ..settings })
+            Ok::<_, argon2::Error>(PasswordHash { hash: hash.into(), ..settings })
         });
         let internal_error =
             |error: &dyn std::fmt::Display| Error::Internal(format!("a password cannot be hashed: {error}"));
@@ -78,8 +78,8 @@ impl HashPermit {
 }
 
 /// Returns a random salt and the current costs, without a hash.
-fn new_salt_and_costs() -> Password {
-    Password {
+fn new_salt_and_costs() -> PasswordHash {
+    PasswordHash {
         salt: Bytes::copy_from_slice(&rand::random::<[u8; 16]>()),
         hash: Bytes::new(),
         memory_kib: MEMORY_KIB,

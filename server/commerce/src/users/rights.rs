@@ -54,7 +54,7 @@ impl UserHandler {
 /// user.
 fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
     let mut rules = RuleMatcher { method, message: &message, result: None };
-    rules.apply(|request: &mut gift::ReserveRequest| {
+    rules.apply_if_type_matches(|request: &mut gift::ReserveRequest| {
         // Otherwise one payment could be presented for many gifts.
         let names_other_order = request
             .payment
@@ -63,28 +63,30 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
         reject_service_only(names_other_order, "a payment.order_id other than the id of the gift")?;
         caller.bind_user_id(&mut request.sender.get_or_insert_default().id)
     });
-    rules.apply(|request: &mut gift::GetGiftRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply(|request: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply(|request: &mut gift::EditGiftRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply(|request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply(|request: &mut notification::ListNotificationsRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply(|request: &mut sale::PlaceOrderRequest| {
+    rules.apply_if_type_matches(|request: &mut gift::GetGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply_if_type_matches(|request: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply_if_type_matches(|request: &mut gift::EditGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply_if_type_matches(|request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply_if_type_matches(|request: &mut notification::ListNotificationsRequest| {
+        caller.bind_user_id(&mut request.sender_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::PlaceOrderRequest| {
         // An order with `given_by` is issued by staff, free of charge.
         reject_service_only(!request.given_by.is_empty(), "given_by")?;
         caller.bind_user_id(&mut request.user_id)
     });
-    rules.apply(|request: &mut sale::JoinLineRequest| {
+    rules.apply_if_type_matches(|request: &mut sale::JoinLineRequest| {
         reject_service_only(request.priority, "priority")?;
         caller.bind_user_id(&mut request.user_id)
     });
-    rules.apply(|request: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut sale::EnterLineRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut wallet::ListMovementsRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply(|request: &mut user::LogOutRequest| {
+    rules.apply_if_type_matches(|request: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut sale::EnterLineRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut wallet::ListMovementsRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut user::LogOutRequest| {
         reject_service_only(!request.token.is_empty() && request.token != token, "the token of another session")?;
         token.clone_into(&mut request.token);
         Ok(())
@@ -101,16 +103,24 @@ fn authorize_anonymous_call(caller: &Caller, method: &str, message: Bytes) -> Re
         return Ok(message);
     }
     let mut rules = RuleMatcher { method, message: &message, result: None };
-    rules.apply(|request: &mut sale::GetSaleRequest| read_access::bind_reader_id(caller, &mut request.user_id));
-    rules.apply(|request: &mut sale::ListSeatsRequest| read_access::bind_reader_id(caller, &mut request.user_id));
-    rules.apply(|request: &mut sale::ListShowsRequest| read_access::bind_reader_id(caller, &mut request.user_id));
-    rules.apply(|request: &mut user::SignUpRequest| {
+    rules.apply_if_type_matches(|request: &mut sale::GetSaleRequest| {
+        read_access::bind_reader_id(caller, &mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::ListSeatsRequest| {
+        read_access::bind_reader_id(caller, &mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::ListShowsRequest| {
+        read_access::bind_reader_id(caller, &mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut user::SignUpRequest| {
         // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
         // does.
         reject_service_only(input::text::normalize_line(&request.login).contains(':'), "a login with a colon")?;
         reject_service_only(request.without_password, "without_password")
     });
-    rules.apply(|request: &mut user::LogInRequest| reject_service_only(request.without_password, "without_password"));
+    rules.apply_if_type_matches(|request: &mut user::LogInRequest| {
+        reject_service_only(request.without_password, "without_password")
+    });
     rules.result.unwrap_or_else(|| Err(Error::Forbidden { why: format!("{method} needs an API key") }))
 }
 
@@ -124,7 +134,7 @@ struct RuleMatcher<'a> {
 
 impl RuleMatcher<'_> {
     /// Runs `rule` if the request is an `R`.
-    fn apply<R: Request>(&mut self, rule: impl FnOnce(&mut R) -> Result<(), Error>) {
+    fn apply_if_type_matches<R: Request>(&mut self, rule: impl FnOnce(&mut R) -> Result<(), Error>) {
         if self.method == R::METHOD {
             self.result = Some(decode_request::<R>(self.message.clone()).and_then(|mut request| {
                 rule(&mut request)?;

@@ -129,7 +129,7 @@ impl Cx {
             ));
         }
         if let Some((sold, held)) = number("sold").zip(number("held")) {
-            let taken = input::number::grouped(sold + held);
+            let taken = input::number::format_with_commas(sold + held);
             return Some(tr!(
                 self,
                 "이미 {taken}개가 판매되었거나 결제 대기 중이어서 수량을 그보다 줄일 수 없습니다.",

@@ -1,7 +1,7 @@
 //! A bar chart over time. Horizontal positions are percentages, so the text keeps its size at every width.
 
 use askama::Template;
-use input::number::grouped;
+use input::number::format_with_commas;
 
 use super::Tone;
 
@@ -45,7 +45,7 @@ impl Bar {
     }
 
     fn caption(&self) -> String {
-        format!("{} · {}", self.label, grouped(self.count))
+        format!("{} · {}", self.label, format_with_commas(self.count))
     }
 }
 
@@ -58,8 +58,9 @@ impl Chart {
     /// Returns the labels of the value axis, each with its y coordinate.
     fn levels(&self) -> Vec<(String, String)> {
         let (step, top) = axis_step_and_max(self.peak().map_or(0, |bar| bar.count));
-        let level =
-            |value: u64| (grouped(value), format!("{:.0}", TIME_AXIS_Y - value as f64 / top as f64 * PLOT_HEIGHT));
+        let level = |value: u64| {
+            (format_with_commas(value), format!("{:.0}", TIME_AXIS_Y - value as f64 / top as f64 * PLOT_HEIGHT))
+        };
         (0..=top / step).map(|number| level(number * step)).collect()
     }
 

@@ -15,7 +15,7 @@ mod table;
 use askama::Template;
 pub use chart::{Bar, Chart};
 pub use form::{Field, Form, Input};
-use input::number::grouped;
+use input::number::format_with_commas;
 use json::Json;
 pub use table::{Row, Selection, Table};
 
@@ -236,7 +236,7 @@ impl Cell {
     }
 
     pub fn number(number: impl Into<u64>) -> Cell {
-        Cell::Number(Tone::Plain, grouped(number.into()))
+        Cell::Number(Tone::Plain, format_with_commas(number.into()))
     }
 
     /// Returns the buttons of a row. Screen readers add `row_name` to the text of each.

@@ -153,13 +153,13 @@ pub async fn poll_peers(
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
         let raft_members = raft.members();
         let members = if raft_members.is_empty() { &initial_members } else { &raft_members };
-        let members: Vec<u64> = members.iter().map(|member| member.node).filter(|id| *id != own_id).collect();
+        let other_members: Vec<u64> = members.iter().map(|member| member.node).filter(|id| *id != own_id).collect();
         // A removed member may return with a different build.
-        levels.0.lock().retain(|id, _| members.contains(id));
-        let requests = members.iter().map(|member| levels.refresh(&raft, *member));
+        levels.0.lock().retain(|id, _| other_members.contains(id));
+        let requests = other_members.iter().map(|member| levels.refresh(&raft, *member));
         futures::future::join_all(requests).await;
         let level_in_force = partitions.iter().map(Partition::local_feature_level).max().unwrap_or(0);
-        if let Some(reason) = levels.reason_to_stop(&members, level_in_force) {
+        if let Some(reason) = levels.reason_to_stop(&other_members, level_in_force) {
             return raft.report_fatal(reason);
         }
         for partition in &partitions {
@@ -168,7 +168,7 @@ pub async fn poll_peers(
             // Only a leader is sure to know the replicas. A follower, or a replica that is opening, may list none.
             if status.leadership.we_lead && replicas.contains(&own_id) {
                 // Nodes without a replica count too, because the partition can move to any of them.
-                let others = replicas.into_iter().filter(|other| *other != own_id).chain(members.iter().copied());
+                let others = replicas.into_iter().filter(|other| *other != own_id).chain(other_members.iter().copied());
                 partition.set_common_feature_level(status.leadership.term, levels.common_level(others));
             }
         }

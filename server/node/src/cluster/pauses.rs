@@ -72,14 +72,14 @@ impl KnownPauses {
     }
 
     /// Writes a newer pause or resume into the settings of a topic.
-    pub fn update_topic(&self, namespace: &str, topic: &str, settings: &mut TopicSettings) {
+    pub fn apply_newer_to_topic(&self, namespace: &str, topic: &str, settings: &mut TopicSettings) {
         if let Some(newest) = self.get(namespace, topic) {
             newest.apply_if_newer(settings);
         }
     }
 
     /// Writes a newer pause or resume into the row of a namespace.
-    pub fn update_namespace(&self, row: &mut Namespace) {
+    pub fn apply_newer_to_namespace(&self, row: &mut Namespace) {
         if let Some(newest) = self.get(&row.namespace, "") {
             row.apply_pause_if_newer(&newest);
         }

@@ -20,7 +20,7 @@ pub fn overdue_canary(partition: u32, age: Duration) -> String {
 }
 
 /// Returns the alarms that this node knows without asking another, worst first.
-pub fn known_locally(node: &Node) -> Vec<String> {
+pub fn without_asking_peers(node: &Node) -> Vec<String> {
     from_survey(node, &Survey::from([(node.raft().id(), Ok(HealthReport::collect(node)))]))
 }
 

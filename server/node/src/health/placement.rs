@@ -11,17 +11,21 @@ const REBALANCE_ADVICE: &str = "run `bosingak cluster rebalance --apply`";
 /// Returns the warnings about the layout of the cluster. `survey` has the health report of each member.
 pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
     let voters: Vec<_> = report::group_statuses(node, survey).iter().map(report::voters).collect();
-    let zones = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
-    layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zones)
+    let zone_by_node = survey.keys().map(|member| (*member, node.cluster().layout.zone(*member))).collect();
+    layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zone_by_node)
 }
 
 /// `replicas` is the wanted number of replicas per partition. `voters` has the voting nodes of each partition, and is
 /// empty for one whose members are unknown. `zone_by_node` has every member, with `None` if its zone is unknown, and
 /// `""` if it has none.
-fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<u64, Option<String>>) -> Vec<String> {
+fn layout_warnings(
+    replicas: Option<u32>,
+    voters: &[Vec<u64>],
+    zone_by_node: &BTreeMap<u64, Option<String>>,
+) -> Vec<String> {
     let mut warnings = Vec::new();
     // A single node promises no redundancy.
-    if zones.len() <= 1 {
+    if zone_by_node.len() <= 1 {
         return warnings;
     }
     let partitions_where = |predicate: &dyn Fn(&[u64]) -> bool| -> Vec<u32> {
@@ -32,25 +36,25 @@ fn layout_warnings(replicas: Option<u32>, voters: &[Vec<u64>], zones: &BTreeMap<
             .collect()
     };
     if let Some(replicas) = replicas.map(|count| count as usize) {
-        if replicas < 3 && zones.len() >= 3 {
+        if replicas < 3 && zone_by_node.len() >= 3 {
             let remedy = "run `bosingak cluster rebalance --apply --replicas 3`";
             warnings.push(format!("the replica count is {replicas}, so losing one node can stop partitions; {remedy}"));
         }
         let under_replicated = partitions_where(&|voters| voters.len() < replicas);
         if !under_replicated.is_empty() {
-            let remedy = if zones.len() < replicas { "add a node" } else { REBALANCE_ADVICE };
+            let remedy = if zone_by_node.len() < replicas { "add a node" } else { REBALANCE_ADVICE };
             warnings.push(format!(
                 "fewer than {replicas} nodes store {}; {remedy}",
                 format_partition_list(&under_replicated)
             ));
         }
-        if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zones.len() {
-            let idle = zones.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
+        if voters.iter().all(|voters| !voters.is_empty()) && voters.len() * replicas >= zone_by_node.len() {
+            let idle = zone_by_node.keys().filter(|node| !voters.iter().any(|voters| voters.contains(node)));
             warnings.extend(idle.map(|node| format!("node {node} votes in no partition; {REBALANCE_ADVICE}")));
         }
     }
     let mut by_zone: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    for (node, zone) in zones.iter().filter_map(|(node, zone)| Some((*node, zone.as_deref()?))) {
+    for (node, zone) in zone_by_node.iter().filter_map(|(node, zone)| Some((*node, zone.as_deref()?))) {
         by_zone.entry(zone).or_default().push(node);
     }
     if let Some(nodes_without_zone) = by_zone.remove("").filter(|_| !by_zone.is_empty()) {

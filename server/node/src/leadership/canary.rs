@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use scheduler::command::{Kind, RetryPolicy, Schedule, SetTopic, TopicSettings, When};
-use scheduler::dispatcher::{OutcomeResult, SessionStatus, Verdict};
+use scheduler::dispatcher::{OutcomeResult, OutcomeVerdict, SessionStatus};
 use scheduler::lane::Class;
 use scheduler::record;
 use scheduler::reply::Refusal;
@@ -191,7 +191,7 @@ impl CanaryRunner<'_> {
     }
 
     fn record_result(&self, result: &OutcomeResult) {
-        if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
+        if let (OutcomeVerdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt) {
             self.canary_age.record_completion(crate::metrics::lateness::lateness(self.clock.now(), receipt.due));
         }
     }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use prost::Message;
-use scheduler::dispatcher::{Delivery, HeldLease, Hello, Outcome, OutcomeResult, Verdict, WorkResult};
+use scheduler::dispatcher::{Delivery, HeldLease, Hello, Outcome, OutcomeResult, OutcomeVerdict, WorkResult};
 use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
@@ -146,14 +146,14 @@ impl BuiltInExecutor {
                 outbound = outbox.recv() => match outbound {
                     Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
                     Some(SessionMessage::Results(results)) => results.iter().for_each(on_verdict),
-                    Some(SessionMessage::Assigned { .. } | SessionMessage::Extended(_)) => {}
+                    Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::Extended(_)) => {}
                     Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {
                     let mut outcomes = vec![first];
                     outcomes.extend(std::iter::from_fn(|| running.next().now_or_never().flatten()));
                     let credit = DispatchEvent::Credit(welcome.session, outcomes.len() as u32);
-                    for event in [DispatchEvent::Report(welcome.session, executor.clone(), outcomes), credit] {
+                    for event in [DispatchEvent::ReportOutcomes(welcome.session, executor.clone(), outcomes), credit] {
                         if dispatcher.send(partition, event).await.is_err() {
                             return;
                         }
@@ -183,7 +183,7 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
 
 /// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
 fn log_if_rejected(partition: u32, namespace: &str, result: &OutcomeResult) {
-    if let Verdict::Refused(refusal) = &result.verdict {
+    if let OutcomeVerdict::Refused(refusal) = &result.verdict {
         tracing::error!(partition, namespace, %refusal, "an internal trigger was rejected; it will be delivered again");
     }
 }

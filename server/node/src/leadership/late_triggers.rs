@@ -48,7 +48,7 @@ mod tests {
             topic: topic.clone(),
             id: number.to_string().into(),
             due: at,
-            until: at,
+            late_until: at,
             cause: LateCause::NoCredit,
             detail: "busy",
         };

@@ -46,13 +46,13 @@ impl LeaderClock {
     /// Returns the timestamp for an entry that is proposed now. It never decreases.
     pub fn now(&self) -> Timestamp {
         let mut state = self.state.lock();
-        let stamp = state.rules.choose_entry_time(self.clock.read());
+        let entry_time = state.rules.choose_entry_time(self.clock.read());
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
-        if let Some(from) = stamp.jumped_from.filter(|from| stamp.time.since(*from) >= Delay::from_secs(1)) {
-            let gap = stamp.time.since(from);
-            tracing::info!(partition = self.partition, %from, to = %stamp.time, %gap, "replicated time jumped forward");
+        if let Some(from) = entry_time.jumped_from.filter(|from| entry_time.time.since(*from) >= Delay::from_secs(1)) {
+            let gap = entry_time.time.since(from);
+            tracing::info!(partition = self.partition, %from, to = %entry_time.time, %gap, "replicated time jumped forward");
         }
-        match (&state.alarm, &stamp.alarm) {
+        match (&state.alarm, &entry_time.alarm) {
             // Time is often held briefly after a start. A hold that lasts is logged as an alarm of the node.
             (None, Some(alarm)) if alarm.is_time_uncertain() => {
                 tracing::info!(partition = self.partition, %alarm, "time is held")
@@ -61,9 +61,10 @@ impl LeaderClock {
             (Some(_), None) => tracing::info!(partition = self.partition, "clock alarm cleared"),
             _ => {}
         }
-        state.hold_reason = stamp.alarm.as_ref().filter(|alarm| alarm.is_time_uncertain()).map(ToString::to_string);
-        state.alarm = stamp.alarm.map(|alarm| alarm.to_string());
-        stamp.time
+        state.hold_reason =
+            entry_time.alarm.as_ref().filter(|alarm| alarm.is_time_uncertain()).map(ToString::to_string);
+        state.alarm = entry_time.alarm.map(|alarm| alarm.to_string());
+        entry_time.time
     }
 
     /// Records a sample of another node's clock, if that clock counts.
@@ -78,7 +79,7 @@ impl LeaderClock {
     pub fn set_voters(&self, voters: Vec<u64>) {
         let mut state = self.state.lock();
         if !self.clock.is_virtual() {
-            state.rules.set_voters(voters.len().max(1));
+            state.rules.set_voter_count(voters.len().max(1));
         }
         state.voters = voters;
     }

@@ -45,7 +45,7 @@ impl LatenessTargets {
     /// Records the settings that a topic has from `now` on.
     pub fn set(&mut self, topic: &Topic, now: Timestamp, default: Duration) {
         let previously_exempt_until = self.0.get(&topic.id).map_or(Timestamp::MIN, |entry| entry.exempt_until);
-        let is_paused_or_limited = topic.is_held_back() || topic.settings.concurrency_per_partition > 0;
+        let is_paused_or_limited = topic.is_paused_or_rate_limited() || topic.settings.concurrency_per_partition > 0;
         // When a pause or limit ends, the triggers that became due until now stay exempt.
         let exempt_until = if is_paused_or_limited { Timestamp::MAX } else { previously_exempt_until.min(now) };
         self.0.insert(

@@ -17,7 +17,7 @@ use metrics::{
     Counter, Histogram, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram,
 };
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
-use scheduler::dispatcher::{Delivery, LateCause, LatenessEvents, OutcomeResult, Verdict};
+use scheduler::dispatcher::{Delivery, LateCause, LatenessEvents, OutcomeResult, OutcomeVerdict};
 use scheduler::reply::Outcome;
 use scheduler::time::Timestamp;
 
@@ -29,13 +29,13 @@ pub const CANARY_AGE: &str = "bosingak_canary_age_seconds";
 pub const CANARY_AGE_MAX: &str = "bosingak_canary_age_max_seconds";
 pub const LATE_TRIGGERS: &str = "bosingak_late_triggers_total";
 pub const CERTIFICATE_REMAINING: &str = "bosingak_certificate_remaining_seconds";
-pub const PLAIN_CONNECTIONS: &str = "bosingak_plain_connections_total";
-pub const PLAIN_CONNECTIONS_OPEN: &str = "bosingak_plain_connections_open";
+pub const PLAINTEXT_CONNECTIONS: &str = "bosingak_plain_connections_total";
+pub const PLAINTEXT_CONNECTIONS_OPEN: &str = "bosingak_plain_connections_open";
 pub const CONNECTIONS_OPEN: &str = "bosingak_connections_open";
 pub const CONNECTIONS_MAX: &str = "bosingak_connections_max";
 pub const CONNECTIONS_ANONYMOUS: &str = "bosingak_connections_anonymous";
-pub const BUDGET_USED: &str = "bosingak_budget_used_bytes";
-pub const BUDGET_MAX: &str = "bosingak_budget_max_bytes";
+pub const MEMORY_BUDGET_USED: &str = "bosingak_budget_used_bytes";
+pub const MEMORY_BUDGET_MAX: &str = "bosingak_budget_max_bytes";
 pub const LIMIT_HITS: &str = "bosingak_limit_hits_total";
 pub const LEASES_EXPIRED: &str = "bosingak_lease_expired_total";
 pub const FORECAST: &str = "bosingak_forecast_triggers";
@@ -70,10 +70,10 @@ pub const IN_FLIGHT: &str = "bosingak_executor_in_flight";
 pub const OVERDUE_TRIGGERS: &str = "bosingak_overdue_triggers";
 pub const OLDEST_OVERDUE: &str = "bosingak_oldest_overdue_seconds";
 pub const OLDEST_WAITING: &str = "bosingak_oldest_waiting_seconds";
-pub const PAST_TARGET: &str = "bosingak_past_target_seconds";
+pub const PAST_LATENESS_TARGET: &str = "bosingak_past_target_seconds";
 pub const LATENESS_TARGET_RESULTS: &str = "bosingak_target_triggers_total";
 pub const WAITING_TRIGGERS: &str = "bosingak_waiting_triggers";
-pub const UNSERVED_TRIGGERS: &str = "bosingak_unserved_triggers";
+pub const TRIGGERS_WITHOUT_EXECUTOR: &str = "bosingak_unserved_triggers";
 pub const CLOCK_OFFSET: &str = "bosingak_clock_offset_seconds";
 pub const PEER_RTT: &str = "bosingak_raft_peer_rtt_seconds";
 pub const CLOCK_HELD: &str = "bosingak_clock_held";
@@ -276,18 +276,18 @@ pub fn record_lateness_events(events: &LatenessEvents) {
 /// attempts.
 pub fn record_outcomes(results: &[OutcomeResult]) {
     let lateness_histogram = histogram!(LATENESS, "stage" => "acked");
-    let name = |result: &OutcomeResult| match result.verdict {
-        Verdict::Accepted => "accepted",
-        Verdict::AlreadyDecided => "already_decided",
-        Verdict::Superseded => "superseded",
-        Verdict::NotFound => "not_found",
-        Verdict::Refused(_) => "refused",
+    let verdict_label = |result: &OutcomeResult| match result.verdict {
+        OutcomeVerdict::Accepted => "accepted",
+        OutcomeVerdict::AlreadyDecided => "already_decided",
+        OutcomeVerdict::Superseded => "superseded",
+        OutcomeVerdict::NotFound => "not_found",
+        OutcomeVerdict::Refused(_) => "refused",
     };
-    for same_verdict in results.chunk_by(|one, next| name(one) == name(next)) {
-        counter!(OUTCOMES, "verdict" => name(&same_verdict[0])).increment(same_verdict.len() as u64);
+    for same_verdict in results.chunk_by(|one, next| verdict_label(one) == verdict_label(next)) {
+        counter!(OUTCOMES, "verdict" => verdict_label(&same_verdict[0])).increment(same_verdict.len() as u64);
     }
     for result in results {
-        if let (Verdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt)
+        if let (OutcomeVerdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt)
             && receipt.outcome == Outcome::Completed
             && receipt.attempt == 1
         {

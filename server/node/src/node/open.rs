@@ -42,7 +42,7 @@ impl Node {
                 move |partition| PartitionMachine::new(published_states[partition as usize].clone())
             })
             .await?;
-        ports.reserve_store_files(raft.store_files_max()).await;
+        ports.reserve_descriptors_for_stores(raft.store_files_max()).await;
         let disk = DiskGuard::new(config.free_space_min_bytes);
         disk.measure(&config.data_dir);
         raft.set_disk_full(disk.check_free_space().is_err());
@@ -64,9 +64,9 @@ impl Node {
             .collect();
         let drained_nodes = load_drained_state(&config, &raft);
         let api_keys = ApiKeys::open(config.api_keys_file.as_deref())?;
-        let may_create = crate::security::preflight::may_create_gift_key(&config);
+        let may_create_gift_key = crate::security::preflight::may_create_gift_key(&config);
         let commerce_vault =
-            config.gift_key_file.as_deref().map(|file| Vault::from_key_file(file, may_create)).transpose()?;
+            config.gift_key_file.as_deref().map(|file| Vault::from_key_file(file, may_create_gift_key)).transpose()?;
         let fitness = Fitness::new(member.node, raft.timing());
         let cluster = ClusterState {
             feature_levels,

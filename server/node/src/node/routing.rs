@@ -144,7 +144,7 @@ impl Node {
                 return result;
             }
             let channel = self.forwarder().channel(endpoint)?;
-            forward::send_with_retry(channel, path, move || call.uncounted_forwarded_request(request.clone()))
+            forward::send_with_retry(channel, path, move || call.forwarded_request_without_metric(request.clone()))
                 .boxed()
                 .await
         })

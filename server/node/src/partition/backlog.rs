@@ -48,7 +48,7 @@ impl Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
             let first = first_waiting(lane, &read_first_waiting);
-            backlog.in_flight += lane.held;
+            backlog.in_flight += lane.dispatched;
             let overdue_by = |position: Position| now.since(position.due);
             let first = first.map(overdue_by);
             backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.overdue(now)).max(first);
@@ -82,7 +82,7 @@ pub fn lateness_beyond_target(
 /// may be unread, calls `read_first_waiting`.
 fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
     match lane.oldest_ready {
-        None if lane.may_have_unread && lane.held == 0 => read_first_waiting(lane),
+        None if lane.may_have_unread && lane.dispatched == 0 => read_first_waiting(lane),
         first => first,
     }
 }
@@ -113,7 +113,7 @@ mod tests {
             topic: "mail".into(),
             ready: 0,
             may_have_unread: true,
-            held: 0,
+            dispatched: 0,
             oldest: None,
             oldest_ready: None,
             wait_cause: Some(cause),
@@ -141,7 +141,7 @@ mod tests {
     fn long_jobs_and_held_back_triggers_do_not_count_as_waiting() {
         let works = LaneStatus {
             may_have_unread: false,
-            held: 1,
+            dispatched: 1,
             oldest: Some(at(1_000)),
             wait_cause: None,
             ..lane(WaitCause::Queued)
@@ -162,7 +162,7 @@ mod tests {
     fn canaries_are_left_out() {
         let own = LaneStatus {
             namespace: canary::NAMESPACE.into(),
-            held: 2,
+            dispatched: 2,
             ready: 2,
             oldest: Some(at(1)),
             ..lane(WaitCause::NoCredit)

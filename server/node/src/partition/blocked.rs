@@ -36,13 +36,13 @@ impl Replica {
         let now = self.estimated_time();
         let scan_cursors = &partition.0.blocked_scan_cursors;
         // A topic without a cursor is scanned from the beginning.
-        let scan_from = scan_cursors.with_cursors(|marks| marks.get(&topic).copied()).unwrap_or(Timestamp::MIN);
+        let scan_from = scan_cursors.with_cursors(|cursors| cursors.get(&topic).copied()).unwrap_or(Timestamp::MIN);
         let (first, watermark) = self.read_local(|rows| {
             Ok((read::first_blocked(rows, topic, scan_from, now)?, read::meta(rows)?.watermark()))
         })?;
         // New triggers are not due before the watermark.
         let next_cursor = first.as_ref().map_or(now, |(due, _)| *due).min(watermark);
-        scan_cursors.with_cursors(|marks| marks.insert(topic, next_cursor));
+        scan_cursors.with_cursors(|cursors| cursors.insert(topic, next_cursor));
         Ok(first.map(|(due, id)| (now.since(due), id)))
     }
 }

@@ -72,7 +72,7 @@ struct Shared {
     /// The members of the cluster that respond, including this node. Empty until it has joined.
     responding_members: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
-    common_level: CommonFeatureLevel,
+    common_feature_level: CommonFeatureLevel,
     blocked_scan_cursors: blocked::ScanCursors,
 }
 
@@ -121,7 +121,7 @@ impl Partition {
             leader_clock: Mutex::new(None),
             clock_samples: Mutex::default(),
             responding_members: Mutex::default(),
-            common_level: CommonFeatureLevel::default(),
+            common_feature_level: CommonFeatureLevel::default(),
             blocked_scan_cursors: blocked::ScanCursors::default(),
         }))
     }
@@ -283,9 +283,11 @@ impl Partition {
     /// the leader's latest report. `None` if canaries are off, or if this node gets no reports.
     pub fn canary_age(&self) -> Option<Duration> {
         // Canary ages arrive with the other nodes' clock samples, which a node on a virtual clock ignores.
-        let is_elsewhere = || self.0.raft_group.has_no_replica() && !self.0.responding_members.lock().is_empty();
-        let is_reported = !self.0.clock.is_virtual() && (self.0.raft_group.store().is_some() || is_elsewhere());
-        if is_reported || self.is_leader() { self.0.canary_age.age() } else { None }
+        let is_member_without_replica =
+            || self.0.raft_group.has_no_replica() && !self.0.responding_members.lock().is_empty();
+        let receives_reports =
+            !self.0.clock.is_virtual() && (self.0.raft_group.store().is_some() || is_member_without_replica());
+        if receives_reports || self.is_leader() { self.0.canary_age.age() } else { None }
     }
 
     /// Returns the canary's age if it is so high that triggers may not be firing.
@@ -349,13 +351,13 @@ impl Partition {
 
     /// Records that all members support `level`, so that the leader of `term` may write at it.
     pub fn set_common_feature_level(&self, term: u64, level: u32) {
-        self.0.common_level.set(term, level);
+        self.0.common_feature_level.set(term, level);
     }
 
     /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
     pub fn feature_level_for_writes(&self) -> u32 {
         let term = self.0.raft_group.leadership().borrow().term;
-        self.0.common_level.in_term(term).max(self.0.published_state.watch_progress().borrow().feature_level)
+        self.0.common_feature_level.in_term(term).max(self.0.published_state.watch_progress().borrow().feature_level)
     }
 
     /// See [`Replica::current_time`].

@@ -118,7 +118,7 @@ impl Partition {
         };
         let clock = self.start_clock(meta_row.watermark()).await;
         if self.is_only_member() {
-            self.0.common_level.set(term, max_supported_level());
+            self.0.common_feature_level.set(term, max_supported_level());
         }
         // This must come after the clock has started. Otherwise handlers would take the watermark for the current time.
         self.0.is_leader_ready.send_replace(true);
@@ -205,7 +205,7 @@ impl Partition {
             partition: self.0.number,
             term,
             group: self.0.raft_group.clone(),
-            feed: self.0.published_state.clone(),
+            published_state: self.0.published_state.clone(),
             clock: clock.clone(),
             proposer: self.0.proposer.clone(),
             late_bound: self.0.late_bound,
@@ -217,7 +217,7 @@ impl Partition {
         match dispatch::DispatcherThread::start(context) {
             Ok(started) => {
                 self.0.dispatcher.send_replace(Some(started.handle()));
-                dispatcher_thread.insert(started).ended().await;
+                dispatcher_thread.insert(started).wait_until_ended().await;
                 self.0.dispatcher.send_replace(None);
             }
             Err(error) => tracing::error!(partition = self.0.number, %error, "cannot start the dispatcher"),
@@ -235,7 +235,7 @@ impl Partition {
             group: &self.0.raft_group,
             published_state: &self.0.published_state,
             clock,
-            common_level: &self.0.common_level,
+            common_feature_level: &self.0.common_feature_level,
             find_missed_pauses,
         }
     }

@@ -123,7 +123,7 @@ impl Partition {
         let triggers = views.into_iter().map(|view| trigger_to_proto(self, view));
         let with_delivery = triggers.zip(fired).map(|(trigger, fired)| {
             let delivery = fired.then(|| deliveries.next()).flatten().unwrap_or_default();
-            v1::Trigger { delivered: delivery.is_held, progress: delivery.progress, ..trigger }
+            v1::Trigger { delivered: delivery.is_in_flight, progress: delivery.progress, ..trigger }
         });
         with_delivery.collect()
     }

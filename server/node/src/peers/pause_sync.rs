@@ -31,7 +31,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<PauseOffer>();
+    node.queries().serve::<StorePauseQuery>();
     node.queries().serve_node_query::<NewestPausesQuery>((node.cluster().pauses.clone(), node.partitions().to_vec()));
 }
 
@@ -101,12 +101,12 @@ pub async fn compare_with_peers(node: &Node, timeout: Duration) {
 }
 
 /// Sends a pause or resume to the leader of a partition, until the leader has stored it or a newer one.
-pub async fn offer_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
-    let offer = PauseOffer { pause: pause.clone() };
-    while !node.query_partition(partition, &offer, Call::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
+pub async fn send_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
+    let query = StorePauseQuery { pause: pause.clone() };
+    while !node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
-    node.cluster().pauses.merge([offer.pause]);
+    node.cluster().pauses.merge([query.pause]);
 }
 
 fn merge_from_local_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
@@ -172,12 +172,12 @@ pub fn newest_pause(node: &Node, namespace: &str, topic: &str) -> Result<SetPaus
     let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
         let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, namespace))?;
-        node.cluster().pauses.update_namespace(&mut row);
+        node.cluster().pauses.apply_newer_to_namespace(&mut row);
         return Ok(row.to_pause_command());
     }
     let stored = settings_replica.point_read_local(|rows| read::find_topic(rows, namespace, topic))?;
     let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
-    node.cluster().pauses.update_topic(namespace, topic, &mut settings);
+    node.cluster().pauses.apply_newer_to_topic(namespace, topic, &mut settings);
     Ok(SetPause::of_topic(namespace, topic, &settings))
 }
 
@@ -207,12 +207,12 @@ fn next_settings_version(settings_replica: &Replica, pause: &SetPause) -> Result
 
 /// Asks a leader to store a pause or resume. The response is true if the partition now has it, or a newer one.
 #[derive(prost::Message)]
-struct PauseOffer {
+struct StorePauseQuery {
     #[prost(message, required, tag = "1")]
     pause: SetPause,
 }
 
-impl Query for PauseOffer {
+impl Query for StorePauseQuery {
     const NAME: &'static str = "pauses.offer";
     const LEADER_ONLY: bool = true;
     type Response = bool;

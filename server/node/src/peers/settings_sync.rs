@@ -20,7 +20,7 @@ use crate::partition::{Partition, Replica};
 use crate::time::clock::sleep_until_aligned_tick;
 
 /// How often a change is sent again to a partition that has not applied it.
-const OFFER_EVERY: Duration = Duration::from_millis(100);
+const RESEND_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the leader of a partition without a replica here is asked whether it has applied a change.
 const APPLIED_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
@@ -66,17 +66,17 @@ impl SettingsChange {
     /// Sends the change to every partition except 0, and waits until all have applied it.
     pub async fn copy_to_all_partitions(&self, node: &Node) {
         futures::future::join_all(
-            node.partitions().iter().skip(1).map(|partition| self.offer_until_applied(node, partition)),
+            node.partitions().iter().skip(1).map(|partition| self.send_until_applied(node, partition)),
         )
         .await;
     }
 
     /// Asks a partition's leader to propose the change, until it has been applied. That is checked on this node's
     /// replica, or on the leader if there is none here.
-    pub async fn offer_until_applied(&self, node: &Node, partition: &Partition) {
+    pub async fn send_until_applied(&self, node: &Node, partition: &Partition) {
         while !self.is_applied(node, partition).await {
-            self.offer_to_leader(node, partition).await;
-            let _ = tokio::time::timeout(OFFER_EVERY, self.wait_until_applied(node, partition)).await;
+            self.send_to_leader(node, partition).await;
+            let _ = tokio::time::timeout(RESEND_INTERVAL, self.wait_until_applied(node, partition)).await;
         }
     }
 
@@ -93,7 +93,7 @@ impl SettingsChange {
     }
 
     /// Asks the leader of a partition to propose the change. Use `is_applied` to learn the result.
-    async fn offer_to_leader(&self, node: &Node, partition: &Partition) {
+    async fn send_to_leader(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
         if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
             *settings = crate::cluster::shares::even_share(settings, partition.number(), node.config().partition_count);
@@ -261,7 +261,7 @@ pub(crate) async fn reconcile_periodically(node: Node) {
             let node = &node;
             let changes = &changes;
             updates.push(async move {
-                if *synced_hash != hash && offer_missing_changes(node, partition, changes).await {
+                if *synced_hash != hash && send_missing_changes(node, partition, changes).await {
                     *synced_hash = hash;
                 }
             });
@@ -271,7 +271,7 @@ pub(crate) async fn reconcile_periodically(node: Node) {
 }
 
 /// Sends a partition the changes that it lacks, in order. Returns whether it already had all of them.
-async fn offer_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
+async fn send_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
     let query = SettingsVersionsQuery { namespace: None };
     let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await else {
         return false;
@@ -280,7 +280,7 @@ async fn offer_missing_changes(node: &Node, partition: &Partition, changes: &[Se
     for change in changes {
         if !change.is_covered_by(&versions) {
             had_all = false;
-            change.offer_to_leader(node, partition).await;
+            change.send_to_leader(node, partition).await;
         }
     }
     had_all

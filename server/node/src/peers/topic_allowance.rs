@@ -64,7 +64,7 @@ impl DeniedTopics {
 
     /// Rejects a request whose topic was not granted.
     pub fn reject_if_denied(&self, partition: u32, request: &ScheduleRequest) -> Result<(), Error> {
-        let ClaimResult { denied, max } = &self.result;
+        let ClaimResult { denied, reached_limit: max } = &self.result;
         if denied.is_empty() || denied.binary_search(&qualified_name(&request.namespace, &request.topic)).is_err() {
             return Ok(());
         }
@@ -139,11 +139,11 @@ async fn send_claim(
     let own_id = node.raft().id();
     let leader = partition_zero.leader();
     if let Some(leader) = leader.filter(|leader| *leader != own_id) {
-        let requests = tokio::time::timeout(
+        let leader_response = tokio::time::timeout(
             CLAIM_TIMEOUT.min(call.time_left() / 2),
             node.queries().query_node(leader, partition_zero, claim.clone()),
         );
-        if let Ok(Ok(result)) = requests.await {
+        if let Ok(Ok(result)) = leader_response.await {
             return Ok(result);
         }
     }
@@ -240,7 +240,7 @@ impl ApiKeyTopics {
             self.granted_until.insert(name, until);
         }
         denied.sort();
-        ClaimResult { denied, max: max as u32 }
+        ClaimResult { denied, reached_limit: max as u32 }
     }
 }
 
@@ -319,7 +319,7 @@ struct ClaimResult {
     denied: Vec<String>,
     /// The limit that they would exceed.
     #[prost(uint32, tag = "2")]
-    max: u32,
+    reached_limit: u32,
 }
 
 /// The topics of all keys. The lock is held during a survey, so that the claims that wait share the next one.
@@ -383,7 +383,7 @@ mod tests {
         assert_eq!(account.grant(names(0..310), now).denied, names(305..310));
         account.apply_survey(now, vec![part(0..250, 0..0, 0..0), part(0..0, 0..0, 0..0)]);
         let verdict = account.grant(names(0..300), now);
-        assert_eq!((verdict.denied, verdict.max as usize), (names(256..300), TOTAL_TOPICS_MAX));
+        assert_eq!((verdict.denied, verdict.reached_limit as usize), (names(256..300), TOTAL_TOPICS_MAX));
     }
 
     /// Only `Schedule` and `BatchSchedule` claim their topics.

@@ -190,7 +190,7 @@ impl BodyMeter {
 
     /// Releases the previous message of a stream, and resolves when few enough are retained to read the next one.
     /// Nothing is released for anonymous callers, whose limit applies to the whole body.
-    pub(super) fn poll_next_message(&self, cx: &Context<'_>) -> Poll<()> {
+    pub(super) fn poll_ready_for_next_message(&self, cx: &Context<'_>) -> Poll<()> {
         let budget = self.0.body_budget();
         let mut state = self.0.state.lock();
         if state.trust != CallerTrust::Anonymous {

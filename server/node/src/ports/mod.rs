@@ -123,7 +123,7 @@ impl Ports {
     }
 
     /// Limits the client port so that the stores can open `store_files`, and closes the connections above the limit.
-    pub(crate) async fn reserve_store_files(&self, store_files: u64) {
+    pub(crate) async fn reserve_descriptors_for_stores(&self, store_files: u64) {
         let store_files = usize::try_from(store_files).unwrap_or(usize::MAX);
         self.client
             .resize(
@@ -153,11 +153,14 @@ impl Ports {
             ("body_budget", self.body_budget.used_bytes(), self.client.limits.body_budget_bytes),
             ("anonymous_budget", self.client.charged_bytes(), self.client.limits.anonymous_budget_bytes),
         ];
-        page.begin_gauge(metrics::BUDGET_USED, "Used part of a memory budget of the client port. Labels: budget.");
+        page.begin_gauge(
+            metrics::MEMORY_BUDGET_USED,
+            "Used part of a memory budget of the client port. Labels: budget.",
+        );
         for (budget, used, _) in budgets {
             page.add_sample(&[("budget", budget.into())], used as f64);
         }
-        page.begin_gauge(metrics::BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
+        page.begin_gauge(metrics::MEMORY_BUDGET_MAX, "Size of a memory budget of the client port. Labels: budget.");
         for (budget, _, maximum) in budgets {
             page.add_sample(&[("budget", budget.into())], maximum as f64);
         }

@@ -26,18 +26,19 @@ pub(crate) struct PeerTransport {
 
 impl PeerTransport {
     async fn admit(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
-        let slot = self.port.admit().await;
+        let connection_slot = self.port.admit().await;
         let deadline = Instant::now() + self.port.limits.first_byte_timeout.min(FIRST_BYTE_TIMEOUT_MAX);
         let handshake = tokio::time::timeout_at(deadline, self.tls.accept(stream));
         // A full port may evict (close) this connection during its handshake.
-        let unless_evicted = slot.connection.evicted.run_until_cancelled(handshake).await;
+        let unless_evicted = connection_slot.connection.evicted.run_until_cancelled(handshake).await;
         let accepted = unless_evicted
             .ok_or(io::ErrorKind::ConnectionAborted)?
             .inspect_err(|_| self.port.record_limit_hit(PortLimit::FirstByteTimeout))??;
         // A caller whose certificate identifies it as a node is `Essential`, and may use the reserved part of each
         // limit. Any other gets the ordinary trust level, `ApiKey`, although this port checks no keys.
         let trust = if accepted.authenticated_node.is_some() { CallerTrust::Essential } else { CallerTrust::ApiKey };
-        let stream = GuardedStream::expecting_first_bytes(accepted.stream, slot, deadline, PREFACE_BYTES, trust);
+        let stream =
+            GuardedStream::expecting_first_bytes(accepted.stream, connection_slot, deadline, PREFACE_BYTES, trust);
         Ok(AcceptedConnection {
             stream: Box::new(stream),
             authenticated_node: accepted.authenticated_node,

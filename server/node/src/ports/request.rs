@@ -84,7 +84,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for MeteredBody<
         // `BodyMeter::retain_message`. So the meter can release that message now. It holds up the stream while the
         // retained messages take too much memory.
         if this.is_between_messages_of_stream() {
-            ready!(this.meter.poll_next_message(cx));
+            ready!(this.meter.poll_ready_for_next_message(cx));
         }
         loop {
             if let Some(message) = this.next_message()? {

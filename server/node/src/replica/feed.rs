@@ -125,11 +125,12 @@ impl PublishedState {
         };
         let progress =
             ApplyProgress { index: last.index, watermark: last.watermark, feature_level: last.feature_level };
-        let ApplyProgress { watermark: previous_watermark, feature_level: level, .. } = *self.progress.borrow();
-        if level != 0 && last.feature_level > level {
+        let ApplyProgress { watermark: previous_watermark, feature_level: previous_level, .. } =
+            *self.progress.borrow();
+        if previous_level != 0 && last.feature_level > previous_level {
             tracing::info!(
                 partition = self.partition,
-                from = level,
+                from = previous_level,
                 to = last.feature_level,
                 "switched to a higher feature level"
             );
@@ -158,7 +159,7 @@ impl PublishedState {
         // A change of the topics or the feature level always wakes the dispatcher. `send` returns false if it has
         // ended.
         if let Some(dispatcher) = &mut state.dispatcher
-            && !dispatcher.send(entries, changes_topics || progress.feature_level != level)
+            && !dispatcher.send(entries, changes_topics || progress.feature_level != previous_level)
         {
             state.dispatcher = None;
         }
@@ -316,7 +317,7 @@ impl PublishedState {
         let mut state = self.lock();
         let Some(drift) = state.due_tracker.finish_split(split_task, counts) else { return };
         if !drift.0.is_empty() {
-            tracing::error!(partition = self.partition, split = ?split_task.split, ?drift, "the wheel's counts did not match the rows");
+            tracing::error!(partition = self.partition, split = ?split_task.slot, ?drift, "the wheel's counts did not match the rows");
             crate::metrics::increment(crate::metrics::WHEEL_DRIFT);
         }
         // During apply the store may be ahead of the wheel. `publish` then begins the splits.

@@ -74,7 +74,7 @@ impl raft::StateMachine for PartitionMachine {
         let mut overlay = Overlay::new(&rows);
         let mut entry_replies = Vec::with_capacity(entries.len());
         for entry in entries {
-            if scheduler::upgrade::is_next_release()
+            if scheduler::upgrade::simulates_next_release()
                 && entry.payload.windows(POISON_MARKER.len()).any(|bytes| bytes == POISON_MARKER)
             {
                 return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });

@@ -30,7 +30,7 @@ impl Recounter {
         std::thread::Builder::new().name("recount".into()).spawn(move || {
             for RecountRequest { published_state, split_task, snapshot, store } in receiver {
 let started = std::time::Instant::now();
-let split = split_task.split;
+let split = split_task.slot;
                 match split_task.count_due_triggers(&RaftRows(&snapshot)) {
                     Ok(counts) => {
                         crate::metrics::record_recount(started.elapsed());

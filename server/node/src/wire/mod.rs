@@ -9,8 +9,8 @@ mod views;
 
 pub use retry::RetryHorizon;
 pub use scalars::{
-    MillisRange, delay_from_proto, delay_to_proto, local_time_from_proto, timestamp_from_proto, timestamp_to_proto,
-    token_from_proto, token_to_proto,
+    MillisRange, delay_from_proto, delay_to_proto, fencing_token_from_proto, fencing_token_to_proto,
+    local_time_from_proto, timestamp_from_proto, timestamp_to_proto,
 };
 pub use views::{
     channel_from_proto, child_counts_to_proto, dependency_to_proto, late_trigger_to_proto, local_time_to_proto,

@@ -86,12 +86,12 @@ pub fn delay_from_proto(
 }
 
 /// Converts a fencing token to its protocol type.
-pub fn token_to_proto(token: Token) -> proto::v1::FencingToken {
+pub fn fencing_token_to_proto(token: Token) -> proto::v1::FencingToken {
     proto::v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
 /// Converts a fencing token of a request.
-pub fn token_from_proto(token: proto::v1::FencingToken) -> Token {
+pub fn fencing_token_from_proto(token: proto::v1::FencingToken) -> Token {
     Token { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 

@@ -9,7 +9,7 @@ use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
 use scheduler::record::links::Dependency;
 use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
 
-use super::{delay_to_proto, timestamp_to_proto, token_to_proto};
+use super::{delay_to_proto, fencing_token_to_proto, timestamp_to_proto};
 use crate::error::Error;
 
 /// Converts a receipt: a trigger's outcome, with the log index and time at which it was decided.
@@ -25,7 +25,7 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
         decided: Some(timestamp_to_proto(receipt.decided_at)),
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
-        token: receipt.token.map(token_to_proto),
+        token: receipt.token.map(fencing_token_to_proto),
         execution: match (receipt.outcome, receipt.attempt) {
             (Outcome::Aborted, 0) => v1::Execution::NeverDelivered,
             (Outcome::Aborted, _) => v1::Execution::MayHaveRun,
@@ -63,8 +63,8 @@ pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> a
         topic: late.topic.name.to_string(),
         id: late.id.to_string(),
         due: Some(timestamp_to_proto(late.due)),
-        until: Some(timestamp_to_proto(late.until)),
-        late: Some(delay_to_proto(late.until.since(late.due))),
+        until: Some(timestamp_to_proto(late.late_until)),
+        late: Some(delay_to_proto(late.late_until.since(late.due))),
         cause: cause as i32,
         detail: late.detail.into(),
     }

@@ -141,7 +141,7 @@ impl AuditLog {
     ) -> AuditEntry {
         let Some(request) = decode_dynamic(handler.declaration.request, request) else { return AuditEntry::default() };
         let mut entry =
-            subject::entry_for_request(&request, self.read_replacement(&request, calls, call).await.as_ref());
+            subject::entry_for_request(&request, self.read_old_and_new_record(&request, calls, call).await.as_ref());
         self.add_user_to_subject(&mut entry, &request, call).await;
         self.add_voucher_to_subject(&mut entry, &request, call).await;
         entry

@@ -25,7 +25,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AuditLog {
     /// Returns the record that a request replaces and its new form, or `None` for any other request.
-    pub(super) async fn read_replacement(
+    pub(super) async fn read_old_and_new_record(
         &self,
         request: &DynamicMessage,
         calls: &[Arc<CallHandler>],

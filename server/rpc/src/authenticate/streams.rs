@@ -97,6 +97,6 @@ fn error_trailers(error: Error) -> Frame<Bytes> {
 
 /// Formats an error as a server-sent event with problem details.
 fn problem_event(error: Error, path: &str) -> Frame<Bytes> {
-    let problem = serde_json::json!(Problem::from(error).for_request(path, ""));
+    let problem = serde_json::json!(Problem::from(error).with_path_and_request_id(path, ""));
     Frame::data(format!("event: problem\ndata: {problem}\n\n").into())
 }

@@ -40,7 +40,7 @@ pub(super) fn finish_response(mut response: Response, what: &str, path: &str, id
         problem = Some(Problem::from_http_status(status, what));
     }
     if let Some(problem) = problem {
-        let problem = problem.for_request(path, id.to_str().unwrap_or_default());
+        let problem = problem.with_path_and_request_id(path, id.to_str().unwrap_or_default());
         if problem.is_internal() {
             tracing::error!(request_id = ?id, what, detail = problem.detail(), "a call over HTTP failed");
         }

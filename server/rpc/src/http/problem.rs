@@ -111,7 +111,7 @@ impl Problem {
 
     /// Adds the path and the id of the request.
     #[must_use]
-    pub fn for_request(mut self, instance: &str, request_id: &str) -> Problem {
+    pub fn with_path_and_request_id(mut self, instance: &str, request_id: &str) -> Problem {
         if self.reason == Reason::InvalidField.api_name() && !self.errors.is_empty() {
             // Rebuild the text, so that it also uses the HTTP names of the fields.
             let fields = self.errors.iter().map(|error| (error.field.as_str(), error.expected.as_str()));
@@ -349,7 +349,8 @@ mod tests {
     #[test]
     fn a_problem_is_short_and_counts_the_fields_that_it_omits() {
         let violation = node::error::Violation { field: "time_zone".into(), description: "x".repeat(100_000) };
-        let problem = Problem::from(Error::Invalid(vec![violation; 10])).for_request(&"/".repeat(60_000), "r-1");
+        let problem =
+            Problem::from(Error::Invalid(vec![violation; 10])).with_path_and_request_id(&"/".repeat(60_000), "r-1");
         assert!(problem.detail.starts_with("timeZone: x") && problem.detail.ends_with("x; and 8 more"));
         assert!(serde_json::to_vec(&problem).expect("JSON").len() < 5_000);
     }
@@ -357,7 +358,7 @@ mod tests {
     #[test]
     fn a_problem_has_the_retry_delay() {
         let error = Error::Overloaded { what: "the queue", retry_after: std::time::Duration::from_millis(50) };
-        let problem = Problem::from(error).for_request("/v1/x", "r-1");
+        let problem = Problem::from(error).with_path_and_request_id("/v1/x", "r-1");
         let response = problem.to_response();
         assert_eq!(
             (response.status().as_u16(), &response.headers()["retry-after"]),

@@ -219,8 +219,8 @@ fn connection_builder(idle_timeout: Duration) -> Builder<TokioExecutor> {
     builder
         .http2()
         .timer(TokioTimer::new())
-        .keep_alive_interval(timeouts::CLIENT_PING)
-        .keep_alive_timeout(timeouts::CLIENT_PING)
+        .keep_alive_interval(timeouts::CLIENT_PING_INTERVAL)
+        .keep_alive_timeout(timeouts::CLIENT_PING_INTERVAL)
         // Hundreds of callers share one connection; the defaults of 64 KiB make them wait for each other.
         .initial_stream_window_size(1 << 20)
         .initial_connection_window_size(16 << 20)

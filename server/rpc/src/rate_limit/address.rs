@@ -5,7 +5,7 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 /// The size of the fixed table into which addresses are hashed. It takes 256 KiB.
-const CELLS: usize = 1 << 15;
+const TABLE_CELLS: usize = 1 << 15;
 /// The burst size, as a duration at the full rate.
 const BURST: Duration = Duration::from_secs(10);
 
@@ -15,7 +15,7 @@ pub struct AddressRateLimit(super::RateLimit);
 impl AddressRateLimit {
     /// Returns a limit with this rate, and a burst of ten seconds at that rate.
     pub fn new(per_second: NonZeroU32) -> AddressRateLimit {
-        AddressRateLimit(super::RateLimit::new(per_second, BURST, CELLS))
+        AddressRateLimit(super::RateLimit::new(per_second, BURST, TABLE_CELLS))
     }
 
     /// Counts a request, or returns the time until the next one is allowed.

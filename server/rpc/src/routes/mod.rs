@@ -92,7 +92,7 @@ pub const WATCH_PLACE: Route = route(
     "/bosingak.sale.v1.SaleService/WatchPlace",
 )
 .with_query::<WatchPlaceQuery>();
-pub const PLACE_SOCKET: Route = Route {
+pub const WATCH_PLACE_SOCKET: Route = Route {
     style: WebSocket,
     operation_id: "place_socket",
     path: "/v1/namespaces/{namespace}/sales/{id}/line/socket",
@@ -111,7 +111,7 @@ pub(crate) const ROUTES: &[Route] = &[
     WATCH_GIFT,
     WATCH_ORDER,
     WATCH_PLACE,
-    PLACE_SOCKET,
+    WATCH_PLACE_SOCKET,
 ];
 
 const fn route(style: RouteStyle, operation_id: &'static str, path: &'static str, method: &'static str) -> Route {

@@ -72,10 +72,10 @@ impl BulkHandler {
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
         let mut progress = BulkToken {
-            preview_marks: preview.preview_marks,
+            preview_positions: preview.preview_positions,
             ..BulkToken::parse_for_plan("page_token", &message.page_token, plan)?
         };
-        if progress.preview_marks.len() != self.node.partitions().len() {
+        if progress.preview_positions.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
         }
         if message.page_token.is_empty() {
@@ -91,7 +91,7 @@ impl BulkHandler {
             // If the change is a shift of due times, record its start (`false`).
             shifts::record_start_or_end(partition, plan, message, false).await?;
         }
-        let preview_mark = progress.preview_marks[progress.partition as usize].clone();
+        let preview_mark = progress.preview_positions[progress.partition as usize].clone();
         // Without the count of the preview there is no total.
         let mut tally = progress.tally.filter(|_| preview_mark.counted.is_some());
         let mut next_pass = None;
@@ -157,7 +157,7 @@ impl BulkHandler {
             next = progress.pop_postponed_page();
         }
         let mut response = v1::ApplyBulkResponse::default();
-        let mark = &progress.preview_marks[progress.partition as usize];
+        let mark = &progress.preview_positions[progress.partition as usize];
         let mut views = Vec::new();
         for view in items {
             match plan.effect_on(&view, mark) {
@@ -169,7 +169,7 @@ impl BulkHandler {
         if plan.ends_triggers() && pass == BulkPass::First {
             views = partition.read_local(|rows| retain_safe_to_end(rows, plan, mark, views))?;
         }
-        if plan.action == BulkAction::Skip {
+        if plan.action == BulkAction::SkipToDeadLetters {
             let held = self.await_stop_and_find_held(partition, plan, &views).await?;
             response.outstanding = held.iter().filter(|held| **held).count() as u64;
             views = views.into_iter().zip(held).filter_map(|(view, held)| (!held).then_some(view)).collect();
@@ -177,7 +177,7 @@ impl BulkHandler {
         // A blocked trigger that has fired since is counted when the pass reaches its new lane.
         let is_counted = |view: &TriggerView| {
             pass.counts_fired()
-                && !matches!(plan.action, BulkAction::Skip | BulkAction::Abort)
+                && !matches!(plan.action, BulkAction::SkipToDeadLetters | BulkAction::Abort)
                 && view.blocked_by.is_none()
         };
         let counted: Vec<bool> = views.iter().map(is_counted).collect();
@@ -227,7 +227,7 @@ impl BulkHandler {
         let (reply, held) = oneshot::channel();
         let rows = views.iter().map(|view| (view.lane, view.position)).collect();
         dispatcher.send(partition.number(), DispatchEvent::DeliveryStates { rows, reply }).await?;
-        Ok(held.await.map_err(|_| partition.not_leader_error())?.into_iter().map(|row| row.is_held).collect())
+        Ok(held.await.map_err(|_| partition.not_leader_error())?.into_iter().map(|row| row.is_in_flight).collect())
     }
 }
 

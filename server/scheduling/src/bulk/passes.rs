@@ -24,7 +24,7 @@ use scheduler::store::{Read, StoreError};
 
 use super::concurrency_queues;
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
-use super::token::{PreviewMark, encode_cursor};
+use super::token::{PreviewLogPosition, encode_cursor};
 
 /// The most rows that a page reads.
 const PAGE_ROWS_MAX: usize = 20_000;
@@ -116,7 +116,7 @@ impl BulkPass {
 pub(super) fn retain_safe_to_end(
     rows: &dyn Read,
     plan: &BulkPlan,
-    mark: &PreviewMark,
+    mark: &PreviewLogPosition,
     mut views: Vec<TriggerView>,
 ) -> Result<Vec<TriggerView>, StoreError> {
     let is_selected = |view: &TriggerView| plan.matches(view) && plan.effect_on(view, mark) == BulkEffect::Change;

@@ -16,7 +16,7 @@ use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 use sha2::{Digest, Sha256};
 
-use super::token::PreviewMark;
+use super::token::PreviewLogPosition;
 use crate::convert;
 use crate::triggers::list::filter_to_query;
 
@@ -32,9 +32,9 @@ pub(super) enum BulkAction {
     /// Moves the due time by this many milliseconds.
     Shift(i64),
     /// Dead-letters the due triggers of paused topics.
-    Skip,
+    SkipToDeadLetters,
     Requeue,
-    Drop,
+    DropDeadLetters,
 }
 
 /// The effect of a change on a trigger that matches its filter.
@@ -71,9 +71,9 @@ impl BulkPlan {
         let action = match change.action() {
             v1::BulkAction::Cancel => BulkAction::Cancel,
             v1::BulkAction::Abort => BulkAction::Abort,
-            v1::BulkAction::Skip => BulkAction::Skip,
+            v1::BulkAction::Skip => BulkAction::SkipToDeadLetters,
             v1::BulkAction::Requeue => BulkAction::Requeue,
-            v1::BulkAction::Drop => BulkAction::Drop,
+            v1::BulkAction::Drop => BulkAction::DropDeadLetters,
             v1::BulkAction::Shift => {
                 let shift = delay_from_proto(
                     &mut v,
@@ -97,7 +97,7 @@ impl BulkPlan {
             filter.states.clear();
         }
         v.require(
-            !is_for_dead_letters || matches!(action, BulkAction::Requeue | BulkAction::Drop),
+            !is_for_dead_letters || matches!(action, BulkAction::Requeue | BulkAction::DropDeadLetters),
             "filter.dead_letters",
             || "expected only with the actions REQUEUE and DROP".into(),
         );
@@ -109,7 +109,7 @@ impl BulkPlan {
         });
         v.reject_reserved_name("filter.topic", &filter.topic);
         let mut query = ListQuery { limit: PAGE_TRIGGERS, ..filter_to_query(&mut v, namespace.to_owned(), filter) };
-        if matches!(action, BulkAction::Requeue | BulkAction::Drop) {
+        if matches!(action, BulkAction::Requeue | BulkAction::DropDeadLetters) {
             query.states = vec![Outcome::DeadLettered];
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
@@ -129,10 +129,10 @@ impl BulkPlan {
     /// Returns the states that a preview lists.
     pub fn previewed_states(&self) -> Vec<Outcome> {
         match self.action {
-            BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_) | BulkAction::Skip => {
+            BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_) | BulkAction::SkipToDeadLetters => {
                 vec![Outcome::Scheduled, Outcome::Fired]
             }
-            BulkAction::Requeue | BulkAction::Drop => vec![Outcome::DeadLettered],
+            BulkAction::Requeue | BulkAction::DropDeadLetters => vec![Outcome::DeadLettered],
         }
     }
 
@@ -142,15 +142,15 @@ impl BulkPlan {
     }
 
     /// Returns the effect of the change on a trigger that matches the filter.
-    pub fn effect_on(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
+    pub fn effect_on(&self, view: &TriggerView, mark: &PreviewLogPosition) -> BulkEffect {
         let is_unfinished = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
         let belongs_to_record =
             view.id.starts_with(RESERVED_PREFIX) && !view.id.starts_with(domain::series::WORK_ID_PREFIX);
         match self.action {
             _ if view.generation.log_index() > mark.applied_index => BulkEffect::Ignore,
-            BulkAction::Requeue | BulkAction::Drop => self.effect_on_dead_letter(view, mark),
+            BulkAction::Requeue | BulkAction::DropDeadLetters => self.effect_on_dead_letter(view, mark),
             // The server's own topics cannot be paused.
-            BulkAction::Skip
+            BulkAction::SkipToDeadLetters
                 if is_unfinished
                     && view.due.as_millis() <= mark.watermark_ms
                     && !view.topic.starts_with(RESERVED_PREFIX) =>
@@ -161,8 +161,8 @@ impl BulkPlan {
                     BulkEffect::Change
                 }
             }
-            BulkAction::Skip if is_unfinished && !belongs_to_record => BulkEffect::WillStillRun,
-            BulkAction::Skip => BulkEffect::Ignore,
+            BulkAction::SkipToDeadLetters if is_unfinished && !belongs_to_record => BulkEffect::WillStillRun,
+            BulkAction::SkipToDeadLetters => BulkEffect::Ignore,
             _ if view.id.starts_with(DEBOUNCE_TIMER_PREFIX) => BulkEffect::Ignore,
             _ if is_unfinished && belongs_to_record => BulkEffect::Protected,
             BulkAction::Abort if is_unfinished => BulkEffect::Change,
@@ -176,7 +176,7 @@ impl BulkPlan {
         }
     }
 
-    fn effect_on_dead_letter(&self, view: &TriggerView, mark: &PreviewMark) -> BulkEffect {
+    fn effect_on_dead_letter(&self, view: &TriggerView, mark: &PreviewLogPosition) -> BulkEffect {
         // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
         if view.lane.class() != Class::Dead || view.receipt.log_index > mark.applied_index {
             return BulkEffect::Ignore;
@@ -196,7 +196,7 @@ impl BulkPlan {
         let is_paused = || {
             partition.published_state().topics().get(view.topic_id.0 as usize).is_some_and(|topic| topic.is_paused())
         };
-        if self.action == BulkAction::Skip && !is_paused() {
+        if self.action == BulkAction::SkipToDeadLetters && !is_paused() {
             Err(Error::NotPaused { topic: view.topic.clone() })
         } else {
             Ok(())
@@ -212,7 +212,7 @@ impl BulkPlan {
             BulkAction::Abort => Kind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
             BulkAction::Shift(shift) => {
                 let links = view.content.as_ref().and_then(|content| content.links.as_ref());
-                let is_shift = links.is_some_and(|links| links.concurrency.is_some());
+                let has_concurrency_key = links.is_some_and(|links| links.concurrency.is_some());
                 let due_before_blocking =
                     view.due.as_millis().saturating_sub(view.content.map_or(0, |stored| stored.blocked_ms));
                 let when = Some(When::At(due_before_blocking.saturating_add_signed(shift)));
@@ -222,13 +222,15 @@ impl BulkPlan {
                     expected_generation,
                     when,
                     // The flag only affects the order in a concurrency key's queue.
-                    is_bulk_shift: is_shift,
+                    is_bulk_shift: has_concurrency_key,
                     ..Default::default()
                 })
             }
-            BulkAction::Skip => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
+            BulkAction::SkipToDeadLetters => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
             BulkAction::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
-            BulkAction::Drop => Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() }),
+            BulkAction::DropDeadLetters => {
+                Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() })
+            }
         }
     }
 }

@@ -8,7 +8,7 @@ use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, ListQuery, TriggerView};
 
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
-use super::token::{BulkToken, PreviewMark, encode_cursor};
+use super::token::{BulkToken, PreviewLogPosition, encode_cursor};
 use super::{BulkHandler, shifts};
 
 /// The number of sample triggers in a preview.
@@ -62,22 +62,23 @@ impl BulkHandler {
         let partition = &partition.require_local_replica()?;
         let _permit = self.acquire_page_permit()?;
         let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
-        let (status, page) = partition
+        let (meta, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
             .await?;
         // The first page of a partition records its log position.
-        if progress.preview_marks.len() == progress.partition as usize {
-            progress.preview_marks.push(PreviewMark {
-                applied_index: status.applied_index,
-                watermark_ms: status.watermark_ms,
+        if progress.preview_positions.len() == progress.partition as usize {
+            progress.preview_positions.push(PreviewLogPosition {
+                applied_index: meta.applied_index,
+                watermark_ms: meta.watermark_ms,
                 counted: Some(0),
             });
         }
         let mut response = v1::PreviewBulkResponse::default();
         for view in page.items {
-            let mark = &progress.preview_marks[progress.partition as usize];
-            match plan.effect_on(&view, mark) {
-                BulkEffect::Change | BulkEffect::FiredAfterPreview if may_be_counted_already(&view, mark) => {}
+            let preview_position = &progress.preview_positions[progress.partition as usize];
+            match plan.effect_on(&view, preview_position) {
+                BulkEffect::Change | BulkEffect::FiredAfterPreview
+                    if may_be_counted_already(&view, preview_position) => {}
                 // A trigger that fired during the preview is counted, because the change will count it as fired.
                 BulkEffect::Change | BulkEffect::FiredAfterPreview => {
                     plan.require_paused_for_skip(partition, &view)?;
@@ -102,7 +103,7 @@ impl BulkHandler {
             }
         }
         // Here `first` still has a sample for every counted trigger of the page.
-        if let Some(counted) = &mut progress.preview_marks[progress.partition as usize].counted {
+        if let Some(counted) = &mut progress.preview_positions[progress.partition as usize].counted {
             *counted = counted.saturating_add(response.first.len() as u64);
         }
         response.next_page_token =
@@ -110,7 +111,7 @@ impl BulkHandler {
         if response.next_page_token.is_empty() {
             response.token = BulkToken {
                 change_hash: progress.change_hash,
-                preview_marks: progress.preview_marks,
+                preview_positions: progress.preview_positions,
                 ..BulkToken::default()
             }
             .to_text();
@@ -123,8 +124,10 @@ impl BulkHandler {
 
 /// Returns whether an earlier page may have counted this trigger while it was still blocked. A list reads the blocked
 /// lane first, so a trigger that is unblocked during the preview can appear twice.
-fn may_be_counted_already(view: &TriggerView, mark: &PreviewMark) -> bool {
+fn may_be_counted_already(view: &TriggerView, preview_position: &PreviewLogPosition) -> bool {
     // A trigger that had to wait is due one millisecond after it was unblocked.
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
-    has_waited && view.due.as_millis().saturating_sub(1) > mark.watermark_ms && mark.counted() > 0
+    has_waited
+        && view.due.as_millis().saturating_sub(1) > preview_position.watermark_ms
+        && preview_position.counted() > 0
 }

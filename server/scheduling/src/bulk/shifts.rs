@@ -18,7 +18,7 @@ use crate::convert::timestamp_field_from_ms;
 
 /// Records the start of a shift in the first partition, or its end in the last one.
 pub(super) async fn record_start_or_end(
-    partition: &Replica,
+    replica: &Replica,
     plan: &BulkPlan,
     message: &v1::ApplyBulkRequest,
     is_finished: bool,
@@ -28,15 +28,15 @@ pub(super) async fn record_start_or_end(
     }
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
     // A shift whose preview counted no triggers is not recorded.
-    if preview.preview_marks.iter().any(|mark| mark.counted != Some(0)) {
+    if preview.preview_positions.iter().any(|position| position.counted != Some(0)) {
         let token = BulkToken {
             change_hash: preview.change_hash,
-            preview_marks: preview.preview_marks,
+            preview_positions: preview.preview_positions,
             ..BulkToken::default()
         }
         .to_text();
         let change = message.change.as_ref().map(Message::encode_to_vec).unwrap_or_default().into();
-        partition
+        replica
             .commit_even_if_disk_low::<Shifts>(
                 &plan.query.namespace,
                 Command { preview_token: token, change, is_finished },
@@ -65,10 +65,10 @@ pub(super) async fn earlier_shifts(
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
         // After a restore into more partitions, an older token no longer covers them all, and is ignored.
         let token = BulkToken::parse(&shift.preview_token)
-            .filter(|token| token.preview_marks.len() == node.partitions().len())?;
+            .filter(|token| token.preview_positions.len() == node.partitions().len())?;
         // A shift never moves triggers that were created after its preview.
         if oldest_created_ms.is_some_and(|oldest_created_ms| {
-            token.preview_marks.iter().all(|mark| mark.watermark_ms < oldest_created_ms)
+            token.preview_positions.iter().all(|position| position.watermark_ms < oldest_created_ms)
         }) {
             return None;
         }

@@ -18,7 +18,7 @@ const POSTPONED_PAGES_MAX: usize = 2_048;
 
 /// The position of a partition's log at the time of the preview.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(super) struct PreviewMark {
+pub(super) struct PreviewLogPosition {
     #[prost(uint64, tag = "1")]
     pub applied_index: u64,
     #[prost(uint64, tag = "2")]
@@ -37,7 +37,7 @@ pub(super) struct BulkToken {
     pub change_hash: u64,
     /// The log position of each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
-    pub preview_marks: Vec<PreviewMark>,
+    pub preview_positions: Vec<PreviewLogPosition>,
     /// The partition of the next page.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
@@ -75,7 +75,7 @@ impl BulkToken {
             return Ok(BulkToken { change_hash: plan.change_hash, ..BulkToken::default() });
         }
         let belongs_to_plan = |token: &BulkToken| {
-            token.change_hash == plan.change_hash && token.partition as usize <= token.preview_marks.len()
+            token.change_hash == plan.change_hash && token.partition as usize <= token.preview_positions.len()
         };
         BulkToken::parse(text).filter(belongs_to_plan).ok_or_else(|| {
             Error::invalid(field, "expected the token of an earlier response for the same filter and change")

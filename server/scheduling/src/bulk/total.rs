@@ -11,7 +11,7 @@ use scheduler::read::{ListQuery, TriggerView};
 use scheduler::reply::Outcome;
 
 use super::plan::{BulkAction, BulkPlan};
-use super::token::PreviewMark;
+use super::token::PreviewLogPosition;
 
 /// The counts of a change so far.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -65,20 +65,22 @@ pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
     match plan.action {
         BulkAction::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
         BulkAction::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
-        BulkAction::Skip | BulkAction::Drop => ListQuery { states: vec![Outcome::DeadLettered], ..query },
+        BulkAction::SkipToDeadLetters | BulkAction::DropDeadLetters => {
+            ListQuery { states: vec![Outcome::DeadLettered], ..query }
+        }
         BulkAction::Shift(_) | BulkAction::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
     }
 }
 
 /// Returns whether a trigger of the recount looks as the action would have left it.
-pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewMark) -> bool {
+pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &PreviewLogPosition) -> bool {
     // An ended trigger has no content.
     let content = view.content.as_ref();
     let has_labels = content.is_none_or(|content| plan.query.labels.iter().all(|label| content.labels.contains(label)));
-    let is_new_version = view.generation.log_index() > mark.applied_index;
-    let has_ended_since = !is_new_version && view.receipt.log_index > mark.applied_index;
+    let is_new_version = view.generation.log_index() > at_preview.applied_index;
+    let has_ended_since = !is_new_version && view.receipt.log_index > at_preview.applied_index;
     let was_moved_since = is_new_version
-        && view.created.as_millis() <= mark.watermark_ms
+        && view.created.as_millis() <= at_preview.watermark_ms
         // This is 0 for a trigger that has not been changed since it was first scheduled.
         && content.is_none_or(|content| content.changed_at_plus_one > 0);
     // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
@@ -88,8 +90,8 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, mark: &PreviewM
     has_labels
         && match plan.action {
             BulkAction::Cancel | BulkAction::Abort => has_ended_since,
-            BulkAction::Skip => has_ended_since && view.receipt.executor.is_empty(),
-            BulkAction::Drop => has_ended_since && view.lane.class() != Class::Dead,
+            BulkAction::SkipToDeadLetters => has_ended_since && view.receipt.executor.is_empty(),
+            BulkAction::DropDeadLetters => has_ended_since && view.lane.class() != Class::Dead,
             BulkAction::Shift(_) | BulkAction::Requeue => was_moved_since,
         }
 }

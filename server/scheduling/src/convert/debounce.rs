@@ -1,7 +1,7 @@
 //! Converts a Debounce request to a command. Calls with the same id share one trigger, which is due when no further
 //! call has come for the period `quiet`, or after `max_wait` at the latest.
 
-use domain::debounce::{Call, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
+use domain::debounce::{DebounceCall, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
 use node::error::Error;
 use node::time::zones::TimeZones;
 use node::validate::{LABELS_MAX, Violations};
@@ -15,7 +15,7 @@ use super::requests::validate_schedule;
 const DEBOUNCE_LABEL: &str = "debounce";
 
 /// Validates a Debounce request.
-pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<Call, Error> {
+pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> Result<DebounceCall, Error> {
     let mut v = Violations::new();
     // The id becomes the `{tag}` in the ids of its triggers, so it must be valid as a tag.
     let is_valid_id = domain::tag_id::is_valid(&request.id);
@@ -59,5 +59,5 @@ pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> 
     let content =
         v.merge_result(validate_schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
     let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };
-    v.finish(Call { trigger, quiet_ms, max_wait_ms, request_id })
+    v.finish(DebounceCall { trigger, quiet_ms, max_wait_ms, request_id })
 }

@@ -6,13 +6,13 @@ use bytes::Bytes;
 use node::error::Error;
 use node::validate::{self, Violations};
 use node::wire::{
-    MillisRange, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto, receipt_to_proto,
-    status, timestamp_to_proto, token_from_proto, token_to_proto,
+    MillisRange, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto,
+    fencing_token_from_proto, fencing_token_to_proto, receipt_to_proto, status, timestamp_to_proto,
 };
 use prost::Message;
 use proto::v1;
 use scheduler::dispatcher::{
-    Delivery, HeldLease, Outcome, OutcomeResult, RetryHints, Verdict, WorkProgress, WorkResult,
+    Delivery, HeldLease, Outcome, OutcomeResult, OutcomeVerdict, RetryHints, WorkProgress, WorkResult,
 };
 use scheduler::lane::Generation;
 use scheduler::record::Trigger;
@@ -71,7 +71,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         fired: Some(timestamp_to_proto(row.fired.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
-        token: Some(token_to_proto(fencing)),
+        token: Some(fencing_token_to_proto(fencing)),
         lease: Some(delay_to_proto(lease)),
         partition,
         first,
@@ -106,7 +106,7 @@ fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
         namespace: namespace.into(),
         id: lease.id.into(),
         generation: Generation::from_number(lease.generation),
-        token: lease.token.map(token_from_proto).unwrap_or_default(),
+        token: lease.token.map(fencing_token_from_proto).unwrap_or_default(),
         attempt: lease.attempt,
         progress: lease.progress.map(progress_from_proto),
     })
@@ -122,7 +122,7 @@ pub fn lease_to_proto(lease: HeldLease) -> v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
         generation: lease.generation.number(),
-        token: Some(token_to_proto(lease.token)),
+        token: Some(fencing_token_to_proto(lease.token)),
         attempt: lease.attempt,
         progress: None,
     }
@@ -170,7 +170,11 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             let after = failure
                 .retry_after
                 .map(|duration| delay_from_proto(&mut v, "retry.retry_after", &duration, MillisRange(0, DAY_MS)));
-            let hints = RetryHints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
+            let hints = RetryHints {
+                only_lengthens_backoff: failure.at_least,
+                needs_no_delay: false,
+                no_effect: failure.no_effect,
+            };
             WorkResult::Retry {
                 error: validate::truncate_error(failure.error),
                 after: after.unwrap_or(Delay::ZERO),
@@ -184,8 +188,8 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
                 delay_from_proto(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), MillisRange(1, DAY_MS));
             let cause = snooze.cause();
             let hints = RetryHints {
-                at_least: cause == v1::SnoozeCause::Throttled,
-                at_once: cause == v1::SnoozeCause::Interrupted,
+                only_lengthens_backoff: cause == v1::SnoozeCause::Throttled,
+                needs_no_delay: cause == v1::SnoozeCause::Interrupted,
                 no_effect: snooze.no_effect,
             };
             let reason =
@@ -202,7 +206,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             WorkResult::Fail { error: String::new() }
         }
     };
-    let result = domain::results::to_approval_decision(&lease.id, result);
+    let result = domain::results::convert_if_order_approval(&lease.id, result);
     v.finish(Outcome { sequence, lease, result })
 }
 
@@ -213,11 +217,11 @@ pub fn outcome_results_to_proto(partition: u32, results: Vec<OutcomeResult>) -> 
 
 fn outcome_result_to_proto(partition: u32, result: OutcomeResult) -> v1::OutcomeResult {
     let (verdict, error) = match result.verdict {
-        Verdict::Accepted => (v1::OutcomeVerdict::Accepted, None),
-        Verdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
-        Verdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
-        Verdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
-        Verdict::Refused(refusal) => (
+        OutcomeVerdict::Accepted => (v1::OutcomeVerdict::Accepted, None),
+        OutcomeVerdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
+        OutcomeVerdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
+        OutcomeVerdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
+        OutcomeVerdict::Refused(refusal) => (
             v1::OutcomeVerdict::Error,
             Some(node::partition::commands::decode_business_error(Error::Refused { partition, refusal })),
         ),

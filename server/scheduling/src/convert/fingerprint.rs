@@ -39,7 +39,7 @@ impl EncodedRequest {
             round_payload,
             toggle_default_namespace,
             toggle_default_priority,
-            toggle_default_policy,
+            toggle_default_local_time_policy,
             toggle_zero_seconds,
             toggle_zero_jitter,
         ];
@@ -60,20 +60,20 @@ impl EncodedRequest {
     /// With `IfExists::Same`, apply rejects a differing fingerprint, and
     /// [`matches_fingerprint`](Self::matches_fingerprint) can check that rejection afterwards. In the other modes,
     /// apply itself must recognize the retry.
-    pub fn adopt_rounded_fingerprint(&self, partition: &Replica, command: &mut Schedule) {
+    pub fn adopt_rounded_fingerprint(&self, replica: &Replica, command: &mut Schedule) {
         if command.if_exists() == IfExists::Same {
             return;
         }
         let Ok(mut request) = ScheduleRequest::decode(&self.0[..]) else { return };
         let Some(()) = round_payload(&mut request) else { return };
         let unkeyed = EncodedRequest::of(&request).fingerprint();
-        let now = partition.current_time();
-        let keyed = partition.payload_keyring().key(&command.namespace).ok().map(|key| key.keyed_fingerprint(unkeyed));
+        let now = replica.current_time();
+        let keyed = replica.payload_keyring().key(&command.namespace).ok().map(|key| key.keyed_fingerprint(unkeyed));
         // A failed read halts the replica, which then rejects the command.
         let is_stored = |fingerprint: &u64| {
             let find =
                 |rows: &dyn Read| read::has_fingerprint(rows, &command.namespace, &command.id, *fingerprint, now);
-            partition.point_read_local(find).unwrap_or_default()
+            replica.point_read_local(find).unwrap_or_default()
         };
         if let Some(stored) = [command.fingerprint, unkeyed].into_iter().chain(keyed).find(is_stored) {
             command.fingerprint = stored;
@@ -102,7 +102,7 @@ fn toggle_default_priority(request: &mut ScheduleRequest) -> Option<()> {
     toggle(&mut request.priority, [Priority::Unspecified.into(), Priority::Normal.into()])
 }
 
-fn toggle_default_policy(request: &mut ScheduleRequest) -> Option<()> {
+fn toggle_default_local_time_policy(request: &mut ScheduleRequest) -> Option<()> {
     let When::Local(local) = request.when.as_mut()?.when.as_mut()? else { return None };
     toggle(&mut local.policy, [Policy::Unspecified.into(), Policy::Compatible.into()])
 }

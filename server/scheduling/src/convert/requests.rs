@@ -412,7 +412,7 @@ mod tests {
         };
         for purpose in Purpose::ALL {
             let expected = match purpose {
-                Notify | GiftEvent | ApproveOrder | EndOrderHold | Housekeeping | ExpireOffers => (true, true),
+                Notify | GiftOrSaleEvent | ApproveOrder | EndOrderHold | Housekeeping | ExpireOffers => (true, true),
                 ConfirmPayment | QueryPayment | Refund | Send | CheckSend => (false, true),
                 Remind | Expire | EndPlaceInLine => (true, false),
             };

@@ -51,7 +51,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
         "bosingak.gift.v1.SendFound" => {
             let found: v1::SendFound = decode_result(result)?;
             let kind = match found.kind() {
-                v1::send_found::Kind::Unspecified => SendCheckResult::Nothing,
+                v1::send_found::Kind::Unspecified => SendCheckResult::Unknown,
                 v1::send_found::Kind::Sent => SendCheckResult::Sent,
                 v1::send_found::Kind::NotSent => SendCheckResult::NotSent,
             };

@@ -31,8 +31,10 @@ pub fn transact_command(request: v1::TransactRequest, zones: &TimeZones) -> Resu
             v.push(&path, "expected one of schedule, cancel, reschedule, run_now, got none");
             continue;
         };
-        let restarts = matches!(&requested, ProtoOperation::Schedule(request) if request.restarts());
-        v.require(!restarts || !request.request_id.is_empty(), "request_id", || RESTART_NEEDS_REQUEST_ID.into());
+        let is_restart_if_exists = matches!(&requested, ProtoOperation::Schedule(request) if request.restarts());
+        v.require(!is_restart_if_exists || !request.request_id.is_empty(), "request_id", || {
+            RESTART_NEEDS_REQUEST_ID.into()
+        });
         let change = v.merge_result(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }

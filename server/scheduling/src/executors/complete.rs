@@ -113,7 +113,7 @@ impl ExecutorHandler {
                 Err(error) => results.push((index, convert::outcome_error_result(sequence, error))),
             }
         }
-        let rejections = self.admit_outputs(partition.number(), &mut valid_outcomes).await;
+        let rejections = self.prepare_or_reject_outputs(partition.number(), &mut valid_outcomes).await;
         results.extend(rejections.into_iter().map(|result| (result.sequence as usize, result)));
         if valid_outcomes.is_empty() {
             return results;
@@ -122,8 +122,12 @@ impl ExecutorHandler {
             let dispatcher = partition.wait_for_dispatcher().await?;
             let (reply, response) = oneshot::channel();
             let executor = executor.clone();
-            let report =
-                DispatchEvent::ReportByCall { executor, outcomes: valid_outcomes, can_wait: call.is_deferrable, reply };
+            let report = DispatchEvent::ReportOutcomesByCall {
+                executor,
+                outcomes: valid_outcomes,
+                can_wait: call.is_deferrable,
+                reply,
+            };
             dispatcher.send(partition.number(), report).await?;
             response.await.map_err(|_| Error::OutcomeUnknown { reason: "leadership was lost".into() })
         };

@@ -54,12 +54,15 @@ impl ExecutorHandler {
         }
         // The caller's API key may be limited to some topics. A lease names no topic, so its stored trigger is read.
         let allowed = self.may_hold_leases(caller, &leases).await;
-        for ((lease, held), allowed) in leases.into_iter().zip(parsed_leases).zip(allowed) {
+        for ((lease, parsed_lease), allowed) in leases.into_iter().zip(parsed_leases).zip(allowed) {
             match allowed {
                 Ok(true) => {
-                    by_partition.entry(self.node.partition_of(&namespace, &lease.id).number()).or_default().push(held);
+                    by_partition
+                        .entry(self.node.partition_of(&namespace, &lease.id).number())
+                        .or_default()
+                        .push(parsed_lease);
                 }
-                Ok(false) => response.lost.push(convert::lease_to_proto(held)),
+                Ok(false) => response.lost.push(convert::lease_to_proto(parsed_lease)),
                 // The topic cannot be looked up now, so the lease is reported neither as extended nor as lost.
                 Err(_) => {}
             }

@@ -39,21 +39,21 @@ pub(crate) async fn poll(
 pub(crate) async fn extend(
     State(api): State<HttpState<ExecutorHandler>>,
     caller: Caller,
-    deadline: RequestTimeout,
+    timeout: RequestTimeout,
     Path(namespace): Path<String>,
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
     let mut message: v1::ExtendLeasesRequest = body.parse_message()?;
     fill_from_path(&mut message.namespace, &namespace, "namespace")?;
     let handle = async |message, call| api.handler.renew_leases(message, &caller, call).await;
-    JsonResponse::from_message(&api.answer_within_deadline("ExtendLeases", deadline, message, handle).await?)
+    JsonResponse::from_message(&api.answer_within_deadline("ExtendLeases", timeout, message, handle).await?)
 }
 
 /// Reports the outcomes of deliveries.
 pub(crate) async fn complete(
     State(api): State<HttpState<ExecutorHandler>>,
     caller: Caller,
-    deadline: RequestTimeout,
+    timeout: RequestTimeout,
     uri: Uri,
     Path(namespace): Path<String>,
     body: JsonBody,
@@ -64,7 +64,7 @@ pub(crate) async fn complete(
         fill_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
     }
     let handle = async |message, call| api.handler.complete_outcomes(message, &caller, call).await;
-    let mut response = api.answer_within_deadline("Complete", deadline, message, handle).await?;
+    let mut response = api.answer_within_deadline("Complete", timeout, message, handle).await?;
     if response.results.iter().all(|result| result.error.is_none()) {
         return JsonResponse::from_message(&response);
     }
@@ -79,7 +79,7 @@ pub(crate) async fn complete(
             None => field.to_owned(),
         };
         response["results"][index]["error"] =
-            json!(Problem::from(error).with_renamed_fields(indexed_field).for_request(uri.path(), ""));
+            json!(Problem::from(error).with_renamed_fields(indexed_field).with_path_and_request_id(uri.path(), ""));
     }
     Ok(JsonResponse(response.to_string().into_bytes()))
 }

@@ -55,7 +55,11 @@ impl AsRef<[u8]> for BudgetedOutput {
 
 impl ExecutorHandler {
     /// Prepares the outputs of validated outcomes on the leader. Removes the rejected ones, and returns their results.
-    pub(super) async fn admit_outputs(&self, partition: u32, outcomes: &mut Vec<Outcome>) -> Vec<v1::OutcomeResult> {
+    pub(super) async fn prepare_or_reject_outputs(
+        &self,
+        partition: u32,
+        outcomes: &mut Vec<Outcome>,
+    ) -> Vec<v1::OutcomeResult> {
         let mut rejected_indexes = Vec::new();
         let mut results = Vec::new();
         for (index, Outcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {

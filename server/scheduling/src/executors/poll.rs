@@ -65,7 +65,7 @@ impl ExecutorHandler {
         violations.finish(())?;
         // A node is cut off if it cannot reach the leaders.
         self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
-        let wait = open_time(wait.map_or(0, |wait| wait.as_millis()));
+        let wait = capped_wait(wait.map_or(0, |wait| wait.as_millis()));
         let hello = Hello {
             executor: message.executor.into(),
             namespace,
@@ -97,12 +97,12 @@ impl ExecutorHandler {
             poll.watch.waiting_polls.wake_one(partition);
         }
         // Dropping a `TakenWork` without this call would return its triggers to the dispatcher.
-        poll.local_leases.into_iter().for_each(TakenWork::confirm);
+        poll.local_leases.into_iter().for_each(TakenWork::keep_leases);
         Ok(v1::PollResponse { deliveries: poll.deliveries })
     }
 }
 
-fn open_time(wait_ms: u64) -> Duration {
+fn capped_wait(wait_ms: u64) -> Duration {
     Duration::from_millis(wait_ms).min(OPEN_TIME_MAX)
 }
 
@@ -152,7 +152,7 @@ impl LongPoll {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let missed = self.poller.failures.find_failed_partition(&node, PollFailure::NotOpened);
+                let missed = self.poller.failures.find_failed_partition(&node, PollFailure::StreamNotOpened);
                 return missed.map_or(Ok(()), |partition| Err(Error::LeaderUnreachable { partition }));
             }
         }
@@ -166,7 +166,7 @@ impl LongPoll {
         let Poller { handler, hello, failures } = &self.poller;
         // `instance` is the id of the poll, or 0 if the worker gave none.
         let can_be_listed_as_lost = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
-        match failures.find_failed_partition(&handler.node, PollFailure::BrokenOff) {
+        match failures.find_failed_partition(&handler.node, PollFailure::StreamInterrupted) {
             Some(partition) if can_be_listed_as_lost || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
             }
@@ -271,7 +271,7 @@ mod tests {
 
     #[test]
     fn the_longest_poll_ends_before_a_proxy_gives_up() {
-        assert_eq!(open_time(30_000), Duration::from_secs(30));
-        assert!(open_time(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_POLL_TIMEOUT * 2 < Duration::from_secs(60));
+        assert_eq!(capped_wait(30_000), Duration::from_secs(30));
+        assert!(capped_wait(WAIT_MS_MAX) + OVERTIME_MAX + REMOTE_POLL_TIMEOUT * 2 < Duration::from_secs(60));
     }
 }

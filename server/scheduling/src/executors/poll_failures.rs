@@ -12,9 +12,9 @@ use parking_lot::Mutex;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PollFailure {
     /// The stream did not open, so the leader has delivered nothing.
-    NotOpened,
+    StreamNotOpened,
     /// The leader may have leased work whose deliveries never arrived.
-    BrokenOff,
+    StreamInterrupted,
 }
 
 /// The failures of one poll: for each kind and partition, the Raft term of the failed request. Clones share them.
@@ -22,13 +22,13 @@ pub(super) enum PollFailure {
 pub(super) struct PollFailures(Arc<Mutex<BTreeMap<(PollFailure, u32), u64>>>);
 
 impl PollFailures {
-    /// Forgets the partition's `NotOpened` failure, because a new request asks it again. Returns the function that
-    /// records a failure of that request.
+    /// Forgets the partition's `StreamNotOpened` failure, because a new request asks it again. Returns the function
+    /// that records a failure of that request.
     pub fn begin_request(&self, partition: &Partition) -> impl Fn(PollFailure) + Clone + use<> {
         let failures = self.0.clone();
         let number = partition.number();
         let term = term_of(partition);
-        failures.lock().remove(&(PollFailure::NotOpened, number));
+        failures.lock().remove(&(PollFailure::StreamNotOpened, number));
         move |failure| _ = failures.lock().insert((failure, number), term)
     }
 

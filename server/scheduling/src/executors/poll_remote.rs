@@ -44,15 +44,15 @@ impl RemotePoll {
         let responses = stream::once(opening).try_flatten().scan(record_failure.clone(), |record_failure, response| {
             if let Err(status) = &response {
                 record_failure(if forward::failed_after_connecting(status) {
-                    PollFailure::BrokenOff
+                    PollFailure::StreamInterrupted
                 } else {
-                    PollFailure::NotOpened
+                    PollFailure::StreamNotOpened
                 });
             }
             std::future::ready(response.ok().and_then(|response| response.message))
         });
         let on_abandon = move |responses| {
-            record_failure(PollFailure::BrokenOff);
+            record_failure(PollFailure::StreamInterrupted);
             tokio::spawn(release_late_deliveries(handler, executor, responses));
         };
         RemotePoll { responses: responses.fuse().boxed(), on_abandon: Some(Box::new(on_abandon)) }

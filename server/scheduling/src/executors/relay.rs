@@ -46,7 +46,7 @@ impl ExecutorHandler {
             Ok(leader_responses) => leader_responses,
             // `GoAway` makes the executor reconnect and find the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
-                let message = responses::go_away(reason, None);
+                let message = responses::encode_go_away(reason, None);
                 return Ok(Box::pin(stream::once(async { Ok(message) })));
             }
             Err(error) => return Err(error),
@@ -70,7 +70,7 @@ impl ExecutorHandler {
                 }
                 () = sender.closed() => {}
                 () = node.lifecycle().wait_until_stopping() => {
-                    let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
+                    let _ = sender.send(Ok(responses::encode_go_away("the node is shutting down".into(), None))).await;
                 }
             }
         });
@@ -88,7 +88,7 @@ fn requests(hello: v1::Hello, inbound: MessageStream<v1::WorkRequest>) -> BoxStr
 /// instead.
 fn final_response(error: Error) -> Result<Bytes, Status> {
     match error {
-        Error::OutcomeUnknown { reason } => Ok(responses::go_away(reason, None)),
+        Error::OutcomeUnknown { reason } => Ok(responses::encode_go_away(reason, None)),
         error => Err(error.into()),
     }
 }

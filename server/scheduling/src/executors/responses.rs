@@ -18,7 +18,7 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
         SessionMessage::Results(batch) => {
             Message::Results(v1::OutcomeResults { results: convert::outcome_results_to_proto(partition, batch) })
         }
-        SessionMessage::Assigned { topic, owned, version } => {
+        SessionMessage::ShardsAssigned { topic, owned, version } => {
             // The executor owns `owned` of the topic's 1,024 shards.
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
@@ -26,7 +26,7 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
             extended: extended.extended.into_iter().map(convert::lease_to_proto).collect(),
             lost: extended.lost.into_iter().map(convert::lease_to_proto).collect(),
         }),
-        SessionMessage::GoAway { reason, leader } => return vec![go_away(reason, leader)],
+        SessionMessage::GoAway { reason, leader } => return vec![encode_go_away(reason, leader)],
     };
     encode_in_parts(message)
 }
@@ -58,20 +58,20 @@ pub(super) fn encode(message: Message) -> Bytes {
 }
 
 /// Encodes the message that ends the stream. `leader` is the address at which the executor should reconnect.
-pub(super) fn go_away(reason: String, leader: Option<String>) -> Bytes {
+pub(super) fn encode_go_away(reason: String, leader: Option<String>) -> Bytes {
     encode(Message::GoAway(v1::GoAway { reason, leader: leader.unwrap_or_default() }))
 }
 
 #[cfg(test)]
 mod tests {
-    use scheduler::dispatcher::{OutcomeResult, Verdict};
+    use scheduler::dispatcher::{OutcomeResult, OutcomeVerdict};
 
     use super::*;
 
     #[test]
     fn a_long_list_is_split_without_losing_an_item() {
         let count = 600_000;
-        let result = |sequence| OutcomeResult { sequence, verdict: Verdict::Superseded, receipt: None };
+        let result = |sequence| OutcomeResult { sequence, verdict: OutcomeVerdict::Superseded, receipt: None };
         let parts = encode_outbound(0, SessionMessage::Results((0..count).map(result).collect()));
         assert!(parts.len() > 1 && parts.iter().all(|part| part.len() < 3 << 20));
         let sequences = parts.into_iter().flat_map(|part| match v1::WorkResponse::decode(part).unwrap().message {

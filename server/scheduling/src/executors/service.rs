@@ -219,14 +219,14 @@ impl ExecutorHandler {
             () = send => {}
             // A leader that is cut off does not learn that another one was elected.
             () = self.node.fitness().wait_until_cut_off_from(partition) => {
-                let _ = sender.send(Ok(responses::go_away("the node is unfit to serve".into(), None))).await;
+                let _ = sender.send(Ok(responses::encode_go_away("the node is unfit to serve".into(), None))).await;
             }
             error = pass_requests_to_dispatcher(&self, session, executor, inbound, sender.clone()) => {
                 let _ = sender.send(Err(error.into())).await;
             }
             () = sender.closed() => {}
             () = self.node.lifecycle().wait_until_stopping() => {
-                let _ = sender.send(Ok(responses::go_away("the node is shutting down".into(), None))).await;
+                let _ = sender.send(Ok(responses::encode_go_away("the node is shutting down".into(), None))).await;
             }
         }
     }
@@ -239,7 +239,7 @@ fn answer_remote_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkReques
     let deliveries =
         responses::encode_outbound(work.partition, SessionMessage::Deliveries(std::mem::take(&mut work.deliveries)));
     // Without this, dropping `work` would return its leases to the dispatcher.
-    work.confirm();
+    work.keep_leases();
     let end = inbound.timeout(REMOTE_POLL_TIMEOUT).map_while(|_| None);
     Box::pin(tokio_stream::iter([welcome].into_iter().chain(deliveries)).map(Ok).chain(end))
 }
@@ -264,7 +264,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     // would lock it out permanently.
     let held =
         hello.held.into_iter().take(HELD_LEASES_MAX).filter_map(|lease| convert::parse_lease(lease, "hello.held").ok());
-    let poll = hello.polled.is_some();
+    let is_poll = hello.polled.is_some();
     let (executor, bytes_max, lost_polls) = match hello.polled {
         Some(polled) => (polled.executor, polled.bytes_max as usize, polled.lost_poll_ids),
         None => (hello.executor, 0, Vec::new()),
@@ -276,7 +276,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         in_flight_max: hello.max_in_flight,
         held_leases: held.collect(),
         bytes_max: if bytes_max == 0 { usize::MAX } else { bytes_max },
-        is_poll: poll,
+        is_poll,
         credit: hello.credit,
         instance: hello.instance,
         lost_polls,
@@ -357,9 +357,10 @@ async fn parse_request(
                     .map_err(|error| convert::outcome_error_result(sequence, error))
             });
             // Prepares the jobs' output data for the log, and removes the outcomes whose output is rejected.
-            results.extend(handler.admit_outputs(partition, &mut outcomes).await);
+            results.extend(handler.prepare_or_reject_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
-            let event = (!outcomes.is_empty()).then(|| DispatchEvent::Report(session, executor.clone(), outcomes));
+            let event =
+                (!outcomes.is_empty()).then(|| DispatchEvent::ReportOutcomes(session, executor.clone(), outcomes));
             return Ok(ParsedRequest { event, rejection_response: refused });
         }
         Some(Message::Extend(extend)) => {
@@ -410,6 +411,6 @@ async fn send_all(sender: &mpsc::Sender<Result<Bytes, Status>>, messages: Vec<By
 }
 
 fn not_leader_stream(leader: Option<String>) -> MessageStream<Bytes> {
-    let message = responses::go_away("another node leads the partition".into(), leader);
+    let message = responses::encode_go_away("another node leads the partition".into(), leader);
     Box::pin(futures::stream::once(async { Ok(message) }))
 }

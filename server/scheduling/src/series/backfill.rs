@@ -44,7 +44,7 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
             Schedule { id: format!("{}+{}", work.id, message.name), ..work }
         };
         let work: Vec<Schedule> = dates.iter().map(schedule_for).collect();
-        let _admission = intake.reserve_quota_for_schedules(&work.iter().collect::<Vec<_>>()).await?;
+        let _quota_reservation = intake.reserve_quota_for_schedules(&work.iter().collect::<Vec<_>>()).await?;
         let mut response = v1::BackfillResponse::default();
         for chunk in work.chunks(IN_FLIGHT_MAX) {
             let propose = |work: &Schedule| leader.replica.proposer().propose(Kind::Schedule(work.clone()));

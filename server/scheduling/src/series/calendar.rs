@@ -144,7 +144,7 @@ impl RuleCalendar {
     ) -> impl Iterator<Item = Occurrence> + Clone {
         let after_s = (after / 1_000).cast_signed();
         let until_s = (until / 1_000).cast_signed();
-        let (every, local) = match self.recurrence {
+        let (interval_dates, local_dates) = match self.recurrence {
             Recurrence::Interval { first_s, step_s } => {
                 let elapsed_steps = ((after_s - first_s).div_euclid(step_s) + 1).max(0);
                 let step = move |at_s: i64| (at_s <= until_s).then(|| self.interval_date_at(at_s, step_s));
@@ -155,8 +155,8 @@ impl RuleCalendar {
                 (None, Some(LocalTimeWalk::new(self, local, after_s, until_s, is_series_start)))
             }
         };
-        let every = every.into_iter().flatten().take_while(move |date| date.at <= until);
-        every.map(|date| Occurrence { date, clock_change: None }).chain(local.into_iter().flatten())
+        let interval_dates = interval_dates.into_iter().flatten().take_while(move |date| date.at <= until);
+        interval_dates.map(|date| Occurrence { date, clock_change: None }).chain(local_dates.into_iter().flatten())
     }
 
     /// Returns the timestamps of the dates from `first` up to `until`, which is on the same day. This is much faster
@@ -280,8 +280,9 @@ impl RuleCalendar {
             (Some(ClockChange::RepeatedFirstPass), false) => "this time happens twice, runs the first time".into(),
             (Some(ClockChange::RepeatedSecondPass), false) => "this time happens twice, runs the second time".into(),
             (Some(ClockChange::Skipped), false) => {
-                let shown = self.zone.to_datetime(times::timestamp_from_seconds((date.at / 1_000).cast_signed()));
-                format!("the clock skips this time, runs at {}", shown.strftime("%H:%M"))
+                let actual_local_time =
+                    self.zone.to_datetime(times::timestamp_from_seconds((date.at / 1_000).cast_signed()));
+                format!("the clock skips this time, runs at {}", actual_local_time.strftime("%H:%M"))
             }
         }
     }
@@ -315,7 +316,7 @@ impl RuleCalendar {
     }
 
     /// Returns the day to which the dates of a day move, or else the day itself.
-    pub(super) fn day_after_move(&self, day: civil::Date) -> civil::Date {
+    pub(super) fn effective_run_day(&self, day: civil::Date) -> civil::Date {
         self.days_off.as_ref().and_then(|days_off| days_off.business_day_for(day)).unwrap_or(day)
     }
 
@@ -444,7 +445,7 @@ impl<'a> LocalTimeWalk<'a> {
         .date();
         let first = times::seconds_to_local(after_s + offset_range(zone, after_s).0).max(rule.start);
         let next = None;
-        let today = DayPlan::RunsOwn;
+        let day_plan = DayPlan::RunsOwnDates;
         let resolved = BTreeMap::new();
         let mut walk = LocalTimeWalk {
             rule,
@@ -456,7 +457,7 @@ impl<'a> LocalTimeWalk<'a> {
             last_local_time: last,
             last_day,
             next_day_and_time: next,
-            day_plan: today,
+            day_plan,
             resolved,
         };
         walk.seek(first.date(), rule.times.partition_point(|time| *time < first.time()));
@@ -469,12 +470,12 @@ impl<'a> LocalTimeWalk<'a> {
         let count = self.rule.times.len();
         while day <= self.last_day {
             if index < count
-                && let Some(today) = self.plan_for_day(day)
+                && let Some(day_plan) = self.plan_for_day(day)
             {
                 // A day off yields only its last date.
                 self.next_day_and_time =
-                    Some((day, if matches!(today, DayPlan::Off { .. }) { count - 1 } else { index }));
-                self.day_plan = today;
+                    Some((day, if matches!(day_plan, DayPlan::Off { .. }) { count - 1 } else { index }));
+                self.day_plan = day_plan;
                 return;
             }
             let Ok(tomorrow) = day.tomorrow() else { return };
@@ -503,15 +504,15 @@ impl<'a> LocalTimeWalk<'a> {
         };
         match self.days_off {
             Some(days_off) => days_off.plan_for_day(day, matches, is_too_early),
-            None => matches(day).then_some(DayPlan::RunsOwn),
+            None => matches(day).then_some(DayPlan::RunsOwnDates),
         }
     }
 
     fn resolve(&mut self, local: DateTime) {
         let LocalRule { policy, runs_every_hour: is_hourly, start, .. } = *self.rule;
         let (local_before_move, note, is_day_off) = match &self.day_plan {
-            DayPlan::RunsOwn => (local, "", false),
-            DayPlan::RunsMoved { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
+            DayPlan::RunsOwnDates => (local, "", false),
+            DayPlan::RunsMovedDates { from, note } => (from.to_datetime(local.time()), note.as_str(), false),
             DayPlan::Off { note } => (local, note.as_str(), true),
         };
         for (at_s, change) in resolve_local(self.zone, local, policy, is_hourly) {

@@ -49,11 +49,11 @@ impl CalendarExpiry {
         CalendarExpiry::built_in("the lunar calendar".to_owned(), month.first_day + (month.day_count - 1).days())
     }
 
-    fn built_in(subject: String, last_day: Date) -> CalendarExpiry {
+    fn built_in(display_name: String, last_day: Date) -> CalendarExpiry {
         CalendarExpiry {
             first_missing_day: last_day + 1.day(),
             last_known_day: last_day,
-            display_name: subject,
+            display_name,
             is_built_in: true,
         }
     }

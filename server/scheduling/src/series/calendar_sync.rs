@@ -24,12 +24,12 @@ type ChangeCounts = BTreeMap<String, u64>;
 
 /// Keeps the calendars and timers of a partition up to date whenever this node leads it, until dropped.
 pub(crate) async fn run(node: Node, partition: Partition) {
-    let mut terms = partition.watch_dispatcher();
+    let mut dispatcher_changes = partition.watch_dispatcher();
     loop {
-        let leads = terms.borrow_and_update().is_some();
+        let leads = dispatcher_changes.borrow_and_update().is_some();
         tokio::select! {
             () = sync_while_leading(&node, &partition), if leads => {}
-            changed = terms.changed() => if changed.is_err() { return },
+            changed = dispatcher_changes.changed() => if changed.is_err() { return },
         }
     }
 }
@@ -60,29 +60,29 @@ async fn sync_changed_namespaces(
     handled: Option<&ChangeCounts>,
 ) -> Result<ChangeCounts, Error> {
     let settings_replica = &node.settings_replica()?;
-    let partition = &partition.require_local_replica()?;
+    let replica = &partition.require_local_replica()?;
     let changes = settings_replica.read_local(calendar::change_counts_by_namespace)?;
     if handled == Some(&changes) {
         return Ok(changes);
     }
     let is_changed =
         |namespace: &String| handled.is_none_or(|handled| handled.get(namespace) != changes.get(namespace));
-    partition.read_barrier().await?;
+    replica.read_barrier().await?;
     for namespace in changes.keys() {
         if is_changed(namespace) {
-            copy_calendars(settings_replica, partition, namespace).await?;
+            copy_calendars(settings_replica, replica, namespace).await?;
         }
     }
     let mut cursor = None::<Vec<u8>>;
     loop {
-        let (page, next) = partition.read_local(|rows| {
+        let (page, next) = replica.read_local(|rows| {
             stored::scan_table_page::<Series>(rows, "series", keys::SERIES, cursor.as_deref(), SERIES_PAGE_ROWS)
         })?;
         let mut moves = Vec::new();
         for (namespace, series) in page {
             if !series.settings.rule.calendars().is_empty() && is_changed(&namespace) {
                 moves.push(async move {
-                    match recalculate_next_date(node, partition, &namespace, &series.id).await {
+                    match recalculate_next_date(node, replica, &namespace, &series.id).await {
                         // This node does not know the time zone of the series. The error is reported when its timer
                         // fires, so skip the series here.
                         Err(Error::Invalid(_)) => Ok(false),
@@ -100,14 +100,14 @@ async fn sync_changed_namespaces(
     }
 }
 
-async fn copy_calendars(settings_replica: &Replica, partition: &Replica, namespace: &str) -> Result<(), Error> {
+async fn copy_calendars(settings_replica: &Replica, replica: &Replica, namespace: &str) -> Result<(), Error> {
     let calendars = settings_replica.read_local(|rows| calendar::list_including_deleted(rows, namespace))?;
     for newest in calendars {
-        if partition.point_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
+        if replica.point_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
             < newest.version
         {
             let command = Command { id: newest.id.clone(), kind: Some(Kind::Copy(newest)) };
-            partition.commit_business_command::<Calendars>(namespace, command).await?;
+            replica.commit_business_command::<Calendars>(namespace, command).await?;
         }
     }
     Ok(())

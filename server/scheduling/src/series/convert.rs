@@ -198,7 +198,7 @@ pub(super) fn series_to_proto(
         status: Some(status),
         cron_dialect: rule.dialect,
         day_off: rule.days_off.as_ref().map_or(0, |stored| stored.policy),
-        weekend: rule.days_off.as_ref().map(|stored| days_off::weekend_text(stored.weekend)).unwrap_or_default(),
+        weekend: rule.days_off.as_ref().map(|stored| days_off::weekend_text(stored.weekend_bits)).unwrap_or_default(),
         calendars: rule.days_off.map(|stored| stored.calendars).unwrap_or_default(),
     }
 }

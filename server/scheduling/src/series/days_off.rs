@@ -58,9 +58,9 @@ pub(super) struct DaysOff {
 #[derive(Clone, Debug)]
 pub(super) enum DayPlan {
     /// It runs its own occurrences.
-    RunsOwn,
+    RunsOwnDates,
     /// It runs the occurrences of a day off.
-    RunsMoved { from: Date, note: String },
+    RunsMovedDates { from: Date, note: String },
     /// Its occurrences do not run.
     Off { note: String },
 }
@@ -68,14 +68,15 @@ pub(super) enum DayPlan {
 impl DaysOff {
     pub fn new(stored: &series::DaysOff) -> DaysOff {
         let policy = DayOff::try_from(stored.policy).unwrap_or(DayOff::Skip);
-        DaysOff { policy, weekend_bits: stored.weekend, snapshot: CalendarSnapshot::default() }
+        DaysOff { policy, weekend_bits: stored.weekend_bits, snapshot: CalendarSnapshot::default() }
     }
 
     /// Returns why a day is off, such as `2027-12-26 is a Sunday`, or `None` for a business day.
     pub fn day_off_reason(&self, day: Date) -> Option<String> {
         let date = day.to_string();
         let listed = self.snapshot.calendars.iter().find_map(|calendar| {
-            let is_built_in = calendar.id == KOREAN_HOLIDAYS_ID && calendar.removed.binary_search(&date).is_err();
+            let is_built_in =
+                calendar.id == KOREAN_HOLIDAYS_ID && calendar.removed_built_in_days.binary_search(&date).is_err();
             let name = calendar
                 .days
                 .get(&date)
@@ -98,9 +99,12 @@ impl DaysOff {
     ) -> Option<DayPlan> {
         if !matches(day) {
             let from = self.day_moved_here(day, &matches)?;
-            return Some(DayPlan::RunsMoved { from, note: format!("{}, runs on {day}", self.day_off_reason(from)?) });
+            return Some(DayPlan::RunsMovedDates {
+                from,
+                note: format!("{}, runs on {day}", self.day_off_reason(from)?),
+            });
         }
-        let Some(reason) = self.day_off_reason(day) else { return Some(DayPlan::RunsOwn) };
+        let Some(reason) = self.day_off_reason(day) else { return Some(DayPlan::RunsOwnDates) };
         let note = match self.business_day_for(day) {
             _ if self.policy == DayOff::Skip => reason,
             None => format!("{reason}, and there is no business day within {MOVE_DAYS_MAX} days"),
@@ -191,7 +195,7 @@ pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_inte
     calendars.iter().for_each(|id| check_calendar_id(v, "calendars", id));
     calendars.sort();
     calendars.dedup();
-    Some(series::DaysOff { calendars, weekend: weekend?, policy: policy.into() })
+    Some(series::DaysOff { calendars, weekend_bits: weekend?, policy: policy.into() })
 }
 
 /// Checks the id of a calendar, which must be valid at every feature level.

@@ -41,24 +41,24 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
 /// does if that is the day's only occurrence, or is the exclusion to undo.
 fn means_midnight(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> bool {
     let (first, last) = calendar.day_bounds(day);
-    let is_only =
+    let is_only_occurrence =
         calendar.dates(first.saturating_sub(1), last).take(2).map(|occurrence| occurrence.date.at).eq([first]);
     let is_undone = undo && series.excluded.iter().any(|date| date.at == first);
-    (is_only || is_undone) && series.excluded.iter().all(|date| date.name != day.to_string())
+    (is_only_occurrence || is_undone) && series.excluded.iter().all(|date| date.name != day.to_string())
 }
 
 /// Returns the exclusion of a whole day. A day without occurrences is rejected, because it is probably a mistake.
 fn day_exclusion(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> Result<Date, Error> {
     let name = day.to_string();
     let (_, last) = calendar.day_bounds(day);
-    let has_occurrence = [day, calendar.day_after_move(day)].into_iter().any(|runs_on| {
+    let has_occurrence = [day, calendar.effective_run_day(day)].into_iter().any(|runs_on| {
         let (first, last) = calendar.day_bounds(runs_on);
         let occurrence = calendar.dates(first.saturating_sub(1), last).next();
         occurrence.is_some_and(|occurrence| calendar.belongs_to_day(&occurrence.date, &name))
     });
     if has_occurrence || undo || series.excluded.iter().any(|date| date.name == name) {
         // The day can be excluded until its occurrences have run, which may be on another day.
-        return Ok(Date { name, at: calendar.day_bounds(calendar.day_after_move(day)).1, ..Date::default() });
+        return Ok(Date { name, at: calendar.day_bounds(calendar.effective_run_day(day)).1, ..Date::default() });
     }
     Err(not_an_occurrence(calendar, last, &name))
 }
@@ -71,7 +71,7 @@ fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Resu
     let at = calendar.resolve_time(requested);
     let (name, moved_at) = match requested {
         TimeInput::Local(local) => {
-            let moved = calendar.day_after_move(local.date()).to_datetime(local.time());
+            let moved = calendar.effective_run_day(local.date()).to_datetime(local.time());
             (
                 times::local_name(local, without_second_pass_suffix.is_some()),
                 calendar.resolve_time(TimeInput::Local(moved)),

@@ -46,7 +46,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
         let mut counts: BTreeMap<String, u32> =
             namespaces_with_series(partition).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
-        if partition.read_local(|rows| series::for_each_skipping(rows, count)).is_ok() {
+        if partition.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, count)).is_ok() {
             for (namespace, count) in counts {
                 page.add_sample(
                     &[("namespace", namespace), ("partition", partition.number().to_string())],
@@ -59,7 +59,7 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
 
 /// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
 /// of its own.
-pub async fn skipping_warnings(node: &Node) -> Vec<String> {
+pub async fn repeated_skip_warnings(node: &Node) -> Vec<String> {
     let available =
         node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
     let queries: Vec<_> = available
@@ -106,7 +106,7 @@ impl Query for SkippingSeriesQuery {
                 ));
             }
         };
-        replica.read_local(|rows| series::for_each_skipping(rows, warn))?;
+        replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, warn))?;
         Ok(skipping)
     }
 }

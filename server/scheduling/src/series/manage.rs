@@ -28,8 +28,8 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         if !settings.rule.calendars().is_empty() {
             leader.replica.read_barrier().await?;
         }
-        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &settings.rule)?;
-        calendar.check_calendars_exist()?;
+        let rule_calendar = self.load_rule_calendar(leader.replica, leader.namespace, &settings.rule)?;
+        rule_calendar.check_calendars_exist()?;
         let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
@@ -42,13 +42,17 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         )?;
         // A series counts as one trigger in the namespace's quota: its timer. A series that has ended has no timer.
         let is_new = |stored: Option<Series>| stored.is_none_or(|series| series.state() == series::State::Ended);
-        let _admission =
+        let _quota_reservation =
             intake.reserve_quota(|rows| Ok(is_new(series::get(rows, leader.namespace, &id)?).into())).await?;
         // The first date is calculated from the partition's time. If that is stopped after a clock jump, the series
         // would run dates from before its creation.
         leader.replica.proposer().check_clock_not_held()?;
-        let mut put =
-            plan::put_command(settings, message.expected_version, &calendar, leader.replica.current_time().as_millis());
+        let mut put = plan::put_command(
+            settings,
+            message.expected_version,
+            &rule_calendar,
+            leader.replica.current_time().as_millis(),
+        );
         put.traceparent = traceparent;
         let (series, replayed) = self.change_series(leader, id, Kind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })

@@ -32,7 +32,7 @@ pub use calendar::{ClockChange, Occurrence, RuleCalendar};
 pub(crate) use calendar_sync::run as follow_calendars;
 pub use convert::parse_settings;
 pub use days_off::CalendarSnapshot;
-pub use health::{skipping_warnings, write_metrics};
+pub use health::{repeated_skip_warnings, write_metrics};
 pub use timers::recalculate_next_date;
 pub(crate) use timers::run_timers;
 

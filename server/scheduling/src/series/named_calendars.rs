@@ -65,7 +65,7 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
         });
         let add = parse_days(&mut v, "add", &message.add);
         let mut remove = Vec::new();
-        for (index, text) in within_limit(&mut v, "remove", &message.remove).iter().enumerate() {
+        for (index, text) in check_day_count(&mut v, "remove", &message.remove).iter().enumerate() {
             let field = format!("remove[{index}]");
             let Some(date) = parse_date(&mut v, &field, text) else { continue };
             v.require(!add.contains_key(&date), &field, || format!("expected {date} in either add or remove"));
@@ -169,12 +169,12 @@ impl SeriesHandler {
             .commit_business_command::<Calendars>(leader.namespace, Command { id, kind: Some(kind) })
             .await?;
         let changed = outcome.answer;
-        let copied = AwaitCalendarCopyQuery {
+        let await_copy = AwaitCalendarCopyQuery {
             namespace: leader.namespace.to_owned(),
             id: changed.id.clone(),
             version: changed.version,
         };
-        self.node.query_all_partitions(&copied, leader.call).await.map_err(|error| Error::OutcomeUnknown {
+        self.node.query_all_partitions(&await_copy, leader.call).await.map_err(|error| Error::OutcomeUnknown {
             reason: format!("the calendar is stored, but not yet in every partition: {error}"),
         })?;
         Ok((changed, outcome.replayed))
@@ -254,7 +254,7 @@ impl Query for DependentSeriesQuery {
 }
 
 /// Returns the requested days. If there are too many, reports that and returns none.
-fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &'a [T] {
+fn check_day_count<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &'a [T] {
     v.require(requested.len() <= DAYS_MAX, field, || {
         format!("expected at most {DAYS_MAX} days, got {}", requested.len())
     });
@@ -264,7 +264,7 @@ fn within_limit<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -> &
 /// Returns the name of each requested day by its date.
 fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
-    for (index, day) in within_limit(v, field, requested).iter().enumerate() {
+    for (index, day) in check_day_count(v, field, requested).iter().enumerate() {
         let name = v.check_name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
         let field = format!("{field}[{index}].date");
         let Some(date) = parse_date(v, &field, &day.date) else { continue };
@@ -293,7 +293,7 @@ fn listed_days(calendar: &Calendar, year: Option<i16>, this_year: i16) -> Vec<v1
         let every_day = std::iter::successors(Date::new(first, 1, 1).ok(), |day| day.tomorrow().ok());
         let every_day = every_day.take_while(|day| day.year() <= last);
         days.extend(every_day.filter_map(|day| Some((day.to_string(), (holidays::korean_holiday_name(day)?, true)))));
-        days.retain(|date, _| !calendar.removed.contains(date));
+        days.retain(|date, _| !calendar.removed_built_in_days.contains(date));
     }
     let prefix = year.map(|year| year.to_string()).unwrap_or_default();
     let added = calendar.days.iter().filter(|(date, _)| date.starts_with(&prefix));
@@ -308,6 +308,6 @@ fn calendar_summary(calendar: Calendar) -> v1::Calendar {
         days: Vec::new(),
         version: calendar.version,
         day_count: calendar.days.len() as u32,
-        removed: calendar.removed,
+        removed: calendar.removed_built_in_days,
     }
 }

@@ -107,8 +107,9 @@ pub(super) fn all_unhandled_dates(
 
 /// Returns the next `count` occurrences that will run.
 pub(super) fn next_runs(series: &Series, calendar: &RuleCalendar, now: u64, count: usize) -> Vec<Occurrence> {
-    let carried = series.date_from_previous_rule.clone().filter(|date| will_run(series, calendar, date));
-    let mut occurrences: Vec<_> = carried.into_iter().map(|date| Occurrence { date, clock_change: None }).collect();
+    let previous_rule_date = series.date_from_previous_rule.clone().filter(|date| will_run(series, calendar, date));
+    let mut occurrences: Vec<_> =
+        previous_rule_date.into_iter().map(|date| Occurrence { date, clock_change: None }).collect();
     let mut dates = unhandled_rule_dates(series, calendar, series.handled_until, now);
     while occurrences.len() < count
         && let Some(next) = dates.next()

@@ -65,9 +65,9 @@ fn complete_timer(
         },
     };
     let command = Command { series: id, kind: Some(Kind::Advance(Box::new(advance))) };
-    WorkResult::success(commands::encode_business_command(DomainKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
-        &command,
-    ))))
+    WorkResult::success(commands::encode_business_command(DomainKind::Business(
+        BusinessCommand::wrap::<SeriesBusiness>(&command),
+    )))
 }
 
 /// Parsed rules, so that a timer need not expand its rule into times of day, or decode its calendars, again.

@@ -108,7 +108,8 @@ mod tests {
             zone: "Europe/Berlin".into(),
             ..Rule::default()
         });
-        let weekend = |policy: DayOff| Some(DaysOff { calendars: Vec::new(), weekend: 0x60, policy: policy.into() });
+        let weekend =
+            |policy: DayOff| Some(DaysOff { calendars: Vec::new(), weekend_bits: 0x60, policy: policy.into() });
         let mut compared = 0;
         for (rule, days_off) in rules.iter().flat_map(|rule| [None, weekend(DayOff::Skip)].map(|off| (rule, off))) {
             for (start, hours) in ["2036-03-27T10:07:00Z", "2036-10-23T10:07:00Z"].iter().flat_map(|start| {

@@ -52,10 +52,10 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
 /// Aborts the unfinished triggers of a series, and returns the number that it stopped.
 pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result<u32, Error> {
     let prefix = format!("{}{{{id}}}.", series::WORK_ID_PREFIX);
-    let partition = leader.replica.clone();
+    let replica = leader.replica.clone();
     let namespace = leader.namespace.to_owned();
     let search =
-        async move { partition.read_linearizable(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
+        async move { replica.read_linearizable(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
     let pending = leader.call.spawn_with_deadline(search).await?;
     let mut aborted = 0;
     for chunk in pending.chunks(ABORTS_IN_FLIGHT) {

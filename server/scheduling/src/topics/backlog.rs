@@ -126,7 +126,7 @@ fn topic_backlog(
             && session.subscribed.iter().any(|name| **name == topic.name)
     };
     // The triggers that executors hold.
-    let outstanding = lanes().map(|lane| lane.held as u64).sum();
+    let outstanding = lanes().map(|lane| lane.dispatched as u64).sum();
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
     let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {

@@ -38,31 +38,35 @@ pub(super) async fn count_topics(
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
     let until = partition.estimated_time().after(DUE_SOON_WINDOW);
-    let ((not_due, soon), topics, snapshot) = partition
+    let ((not_due_by_lane, due_soon_by_topic), topics, snapshot) = partition
         .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.count_by_topic(until, |_| true)))
         .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_canary_topic(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
-        let soon = soon.get(&topic.id).copied().unwrap_or(0);
-        Ok((topic.clone(), TriggerCounts { due_soon: soon, ..count_topic(rows, topic, &not_due)? }))
+        let soon = due_soon_by_topic.get(&topic.id).copied().unwrap_or(0);
+        Ok((topic.clone(), TriggerCounts { due_soon: soon, ..count_topic(rows, topic, &not_due_by_lane)? }))
     };
     partition.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
 }
 
-fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) -> Result<TriggerCounts, StoreError> {
+fn count_topic(
+    rows: &dyn Read,
+    topic: &Topic,
+    not_due_by_lane: &BTreeMap<LaneId, u64>,
+) -> Result<TriggerCounts, StoreError> {
     let mut counts = TriggerCounts::default();
     for class in Class::ALL {
-        let (live, completed) = read::unfinished_and_completed_counts(rows, topic.lane(class))?;
-        let due = live.saturating_sub(not_due.get(&topic.lane(class)).copied().unwrap_or(0));
+        let (unfinished, completed) = read::unfinished_and_completed_counts(rows, topic.lane(class))?;
+        let due = unfinished.saturating_sub(not_due_by_lane.get(&topic.lane(class)).copied().unwrap_or(0));
         counts.completed += completed;
         match class {
             Class::High | Class::Normal | Class::Low => counts.first_attempts_due += due,
             Class::HighRetry | Class::Retry | Class::LowRetry => {
-                counts.retrying += live;
+                counts.retrying += unfinished;
                 counts.retries_due += due;
             }
-            Class::Dead => counts.dead_lettered = live,
-            Class::Blocked => counts.blocked = live,
+            Class::Dead => counts.dead_lettered = unfinished,
+            Class::Blocked => counts.blocked = unfinished,
         }
     }
     Ok(counts)

@@ -62,7 +62,7 @@ impl PartitionDeliveryCounts {
                 wheel.count_by_topic(until, |lane| lane.class().is_deliverable()),
             )
         });
-        let ((not_due, soon), topics, snapshot) = counted.await.ok()?;
+        let ((not_due, due_soon_by_topic), topics, snapshot) = counted.await.ok()?;
 
         let status = &dispatch_state.dispatcher;
         let executors = || status.sessions.iter().filter(|session| !canary::is_built_in_session(session));
@@ -79,15 +79,15 @@ impl PartitionDeliveryCounts {
             ..PartitionDeliveryCounts::default()
         };
         let due = partition.read_snapshot(&snapshot, |rows| due_by_lane(rows, &status.lanes, &not_due)).ok()?;
-        let mut work_by_topic = soon;
+        let mut work_by_topic = due_soon_by_topic;
         for (lane, due) in due {
             let Some(topic) = topics.get(lane.lane.topic().0 as usize) else { continue };
-            delivery.add_lane(lane, due, topic.is_held_back());
+            delivery.add_lane(lane, due, topic.is_paused_or_rate_limited());
             *work_by_topic.entry(topic.id).or_default() += due;
             let counts = delivery.topic_counts_mut(topic);
-            counts.in_flight += lane.held as u64;
+            counts.in_flight += lane.dispatched as u64;
             if lane.wait_cause == Some(WaitCause::NoExecutor) {
-                counts.due_without_executor += due.saturating_sub(lane.held as u64);
+                counts.due_without_executor += due.saturating_sub(lane.dispatched as u64);
             }
             let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
@@ -113,7 +113,7 @@ impl PartitionDeliveryCounts {
 
     /// Adds a lane with `due` triggers that have not ended. `is_throttled` is true under a pause or a rate limit.
     fn add_lane(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
-        let loaded = (lane.ready + lane.held) as u64;
+        let loaded = (lane.ready + lane.dispatched) as u64;
         self.overdue += loaded;
         let Some(cause) = lane.wait_cause else { return };
         *self.waiting.entry(cause).or_default() += lane.ready as u64;
@@ -153,7 +153,7 @@ pub(crate) fn topics_with_executor(dispatch_state: &DispatchStatus) -> HashSet<(
     }
     // A polling worker has no session between two polls, or while it works on a long job.
     served.extend(dispatch_state.polled_topics.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
-    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.held > 0);
+    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.dispatched > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
 }

@@ -40,7 +40,7 @@ type Combine = fn(u64, u64) -> u64;
 pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let now = node.clock().wall_time();
     let responses =
-        futures::future::join_all(node.partitions().iter().map(|partition| read_delivery(partition, now))).await;
+        futures::future::join_all(node.partitions().iter().map(|partition| read_delivery_counts(partition, now))).await;
     let deliveries: Vec<(u32, PartitionDeliveryCounts)> = responses.into_iter().flatten().collect();
 
     let mut gauge = |name: &'static str, help: &str, value: fn(&PartitionDeliveryCounts) -> f64| {
@@ -68,7 +68,7 @@ pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     );
     // A topic's target is the lateness that is acceptable for it.
     gauge(
-        m::PAST_TARGET,
+        m::PAST_LATENESS_TARGET,
         "How far the oldest waiting trigger is past its topic's target. Labels: partition.",
         |counts| seconds(counts.topics.values().map(|topic| Delay::from_millis(topic.past_target_ms)).max()),
     );
@@ -95,7 +95,7 @@ fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDeliv
         }
     };
     topic_gauge(
-        m::UNSERVED_TRIGGERS,
+        m::TRIGGERS_WITHOUT_EXECUTOR,
         "Triggers due now or within an hour whose topic has no executor.",
         |topic| topic.unserved_within_hour,
         u64::saturating_add,
@@ -120,7 +120,7 @@ fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDeliv
     );
 }
 
-async fn read_delivery(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDeliveryCounts)> {
+async fn read_delivery_counts(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDeliveryCounts)> {
     let partition = &partition.local_replica().filter(|replica| replica.has_leader())?;
     let delivery = match partition.is_leader() {
         true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDeliveryCounts::read_on_leader(partition, now))

@@ -137,10 +137,10 @@ fn largest_topics<'a>(counted_topics: &'a [CountedTopic<'_>]) -> BTreeSet<TopicN
 /// largest, and so on. So one namespace cannot crowd out the others.
 pub(super) fn choose_topics_to_name<'a>(mut sizes: Vec<(TopicName<'a>, u64)>, max: usize) -> BTreeSet<TopicName<'a>> {
     sizes.sort_by_key(|(_, size)| Reverse(*size));
-    let mut taken = BTreeMap::<&str, usize>::new();
+    let mut topics_per_namespace = BTreeMap::<&str, usize>::new();
     let mut ranked = Vec::new();
     for (name, _) in sizes {
-        let rank = taken.entry(name.0).or_default();
+        let rank = topics_per_namespace.entry(name.0).or_default();
         *rank += 1;
         ranked.push((*rank, name));
     }

@@ -175,7 +175,7 @@ impl TopicHandler {
     /// Waits until the leader of a partition has applied a change. The leader may apply it later than this node's
     /// replica, so this makes a call that the leader answers after a read barrier.
     async fn await_applied_on_leader(&self, partition: &Partition, namespace: &str, change: &SettingsChange) {
-        change.offer_until_applied(&self.node, partition).await;
+        change.send_until_applied(&self.node, partition).await;
         // The backlog (of all topics, `""`) is not used. The call serves only as the read barrier.
         while self.backlog_at_leader(partition, namespace, "").await.is_err() {
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -203,7 +203,7 @@ impl TopicHandler {
     /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
     pub(super) fn namespace_with_newest_pause(&self, name: &str) -> Result<Namespace, Error> {
         let mut row = self.node.settings_replica()?.point_read_local(|rows| read::namespace(rows, name))?;
-        self.node.cluster().pauses.update_namespace(&mut row);
+        self.node.cluster().pauses.apply_newer_to_namespace(&mut row);
         Ok(row)
     }
 

@@ -31,7 +31,7 @@ use proto::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext};
 use scheduler::command::{Pause, SetPause, TopicSettings};
 use scheduler::read;
-use scheduler::record::{Namespace, Topic, pauses_with_namespace};
+use scheduler::record::{Namespace, Topic, namespace_pause_applies_to};
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
@@ -206,8 +206,8 @@ impl PauseDecision {
     /// Waits until a partition has stored it.
     async fn store_in_partition(&self, node: &Node, partition: &Partition) {
         match self {
-            PauseDecision::Versioned(change) => change.offer_until_applied(node, partition).await,
-            PauseDecision::Stamped(pause) => pause_sync::offer_until_stored(node, partition, pause).await,
+            PauseDecision::Versioned(change) => change.send_until_applied(node, partition).await,
+            PauseDecision::Stamped(pause) => pause_sync::send_until_stored(node, partition, pause).await,
         }
     }
 
@@ -263,20 +263,20 @@ impl TopicHandler {
         let leader = LeaderContext { replica: &settings_partition.require_local_replica()?, namespace, call };
         let known_pauses = &self.node.cluster().pauses;
         pause_sync::compare_with_peers(&self.node, STAMP_COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
-        let next = |before| {
+        let next_pause_and_stamp = |before| {
             let SetPause { stamp, pause, .. } = request.stamped_after(before, leader.replica.current_time());
             (pause, stamp)
         };
         let update_namespace = |stored: &Namespace| {
             let mut row = stored.clone();
-            known_pauses.update_namespace(&mut row);
-            (row.pause, row.pause_stamp) = next(row.to_pause_command());
+            known_pauses.apply_newer_to_namespace(&mut row);
+            (row.pause, row.pause_stamp) = next_pause_and_stamp(row.to_pause_command());
             Ok(row)
         };
         let update_topic = |stored: &TopicSettings| {
             let mut settings = stored.clone();
-            known_pauses.update_topic(namespace, topic, &mut settings);
-            let (pause, pause_stamp) = next(SetPause::of_topic(namespace, topic, &settings));
+            known_pauses.apply_newer_to_topic(namespace, topic, &mut settings);
+            let (pause, pause_stamp) = next_pause_and_stamp(SetPause::of_topic(namespace, topic, &settings));
             Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
         };
         let change = match topic {
@@ -321,7 +321,7 @@ impl TopicHandler {
             {
                 response
                     .topics
-                    .retain(|backlog| backlog.topic == request.topic || pauses_with_namespace(&backlog.topic));
+                    .retain(|backlog| backlog.topic == request.topic || namespace_pause_applies_to(&backlog.topic));
                 if response.topics.iter().all(|backlog| backlog.stopped) {
                     return response.topics.iter().map(|backlog| backlog.outstanding).sum();
                 }

@@ -281,12 +281,12 @@ impl TopicHandler {
     ) -> Result<v1::Topic, Error> {
         let (mut settings, version) =
             stored.map_or_else(|| (record::default_topic_settings(), 0), |topic| (topic.settings, topic.version));
-        self.node.cluster().pauses.update_topic(namespace, name, &mut settings);
+        self.node.cluster().pauses.apply_newer_to_topic(namespace, name, &mut settings);
         let mut topic = convert::topic_to_proto(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed_partitions);
-        let paused_namespace = self.paused_namespace(namespace)?.filter(|_| record::pauses_with_namespace(name));
-        topic.pause = pause::effective_pause(&settings, paused_namespace);
+        let namespace_pause = self.paused_namespace(namespace)?.filter(|_| record::namespace_pause_applies_to(name));
+        topic.pause = pause::effective_pause(&settings, namespace_pause);
         topic.target = Some(wire::delay_to_proto(targets::lateness_target(
             name,
             &settings,

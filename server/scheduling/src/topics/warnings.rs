@@ -53,7 +53,7 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
 /// Returns the warnings about the fullest partition for each limit.
 fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     let mut fullest = BTreeMap::<&str, u32>::new();
-    for (namespace, count) in partitions.iter().flat_map(|sizes| &sizes.namespaces) {
+    for (namespace, count) in partitions.iter().flat_map(|sizes| &sizes.counts_by_namespace) {
         let largest_count = fullest.entry(namespace).or_default();
         *largest_count = (*largest_count).max(*count);
     }
@@ -73,7 +73,7 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
             half_full_count - NAMESPACE_WARNINGS_MAX
         ));
     }
-    let topics = partitions.iter().map(|sizes| sizes.namespaces.values().sum::<u32>()).max().unwrap_or(0);
+    let topics = partitions.iter().map(|sizes| sizes.counts_by_namespace.values().sum::<u32>()).max().unwrap_or(0);
     if let Some((largest, _)) = fullest.first().filter(|_| topics >= TOPICS_SHARED_MAX / 2) {
         warnings.push(format!(
             "a partition has {topics} topics; beyond {TOPICS_SHARED_MAX}, only namespaces with fewer than \
@@ -81,7 +81,7 @@ fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
              `bosingak topic delete`"
         ));
     }
-    let namespaces = partitions.iter().map(|sizes| sizes.namespaces.len()).max().unwrap_or(0);
+    let namespaces = partitions.iter().map(|sizes| sizes.counts_by_namespace.len()).max().unwrap_or(0);
     if namespaces >= NAMESPACES_MAX as usize / 2 {
         warnings.push(format!(
             "a partition has {namespaces} namespaces (limit {NAMESPACES_MAX}); see `bosingak namespace list`, and \
@@ -115,7 +115,7 @@ pub(super) struct TopicsPerNamespaceQuery {}
 #[derive(prost::Message)]
 pub(super) struct TopicsPerNamespace {
     #[prost(btree_map = "string, uint32", tag = "1")]
-    namespaces: BTreeMap<String, u32>,
+    counts_by_namespace: BTreeMap<String, u32>,
 }
 
 impl Query for TopicsPerNamespaceQuery {
@@ -125,7 +125,7 @@ impl Query for TopicsPerNamespaceQuery {
     async fn run(&self, replica: &Replica) -> Result<TopicsPerNamespace, Error> {
         let mut sizes = TopicsPerNamespace::default();
         for topic in replica.published_state().topics().iter().filter(|topic| !topic.deleted) {
-            *sizes.namespaces.entry(topic.namespace.clone()).or_default() += 1;
+            *sizes.counts_by_namespace.entry(topic.namespace.clone()).or_default() += 1;
         }
         Ok(sizes)
     }
@@ -140,7 +140,7 @@ mod tests {
 
     /// Returns a partition with `count` namespaces, each with this number of topics.
     fn partition(count: usize, topics: u32) -> TopicsPerNamespace {
-        TopicsPerNamespace { namespaces: (0..count).map(|number| (format!("n{number}"), topics)).collect() }
+        TopicsPerNamespace { counts_by_namespace: (0..count).map(|number| (format!("n{number}"), topics)).collect() }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use node::wire;
 use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::{Abort, Kind, RetryNow};
-use scheduler::dispatcher::Verdict;
+use scheduler::dispatcher::OutcomeVerdict;
 use scheduler::lane::Generation;
 use scheduler::read;
 use scheduler::reply::{Receipt, Refusal, Reply};
@@ -23,14 +23,13 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::AbortRequest,
     ) -> Result<v1::AbortResponse, Error> {
-        let request = check_ids(leader, &message.id, &message.request_id)?;
+        let request_id = check_ids(leader, &message.id, &message.request_id)?;
         let stored = leader.replica.point_read_local(|rows| read::get(rows, leader.namespace, &message.id))?;
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
         // The dispatcher sets `undelivered_generation` if it knows that the trigger was never delivered.
-        let command =
-            Abort { namespace, id: message.id, expected_generation, request_id: request, undelivered_generation: 0 };
+        let command = Abort { namespace, id: message.id, expected_generation, request_id, undelivered_generation: 0 };
         let (receipt, _) = abort(leader.replica, command, generation).await?;
         Ok(v1::AbortResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
     }
@@ -42,10 +41,10 @@ impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RetryNowRequest,
     ) -> Result<v1::RetryNowResponse, Error> {
-        let request = check_ids(leader, &message.id, &message.request_id)?;
+        let request_id = check_ids(leader, &message.id, &message.request_id)?;
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
-        let command = RetryNow { namespace, id: message.id, expected_generation, request_id: request };
+        let command = RetryNow { namespace, id: message.id, expected_generation, request_id };
         match leader.replica.commit_scheduler_command(Kind::RetryNow(command)).await? {
             Reply::Moved(receipt) => {
                 Ok(v1::RetryNowResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
@@ -69,9 +68,9 @@ pub(crate) async fn abort(
     let result = results.await.ok().and_then(|mut results| results.pop());
     let result = result.ok_or_else(|| Error::OutcomeUnknown { reason: "leadership was lost".into() })?;
     match (result.verdict, result.receipt) {
-        (Verdict::NotFound, _) => Err(Error::Refused { partition: number, refusal: Refusal::NotFound }),
-        (Verdict::Refused(refusal), _) => Err(Error::Refused { partition: number, refusal }),
-        (verdict, Some(receipt)) => Ok((receipt, verdict == Verdict::Accepted)),
+        (OutcomeVerdict::NotFound, _) => Err(Error::Refused { partition: number, refusal: Refusal::NotFound }),
+        (OutcomeVerdict::Refused(refusal), _) => Err(Error::Refused { partition: number, refusal }),
+        (verdict, Some(receipt)) => Ok((receipt, verdict == OutcomeVerdict::Accepted)),
         (verdict, None) => Err(Error::Internal(format!("Abort was answered with {verdict:?}"))),
     }
 }

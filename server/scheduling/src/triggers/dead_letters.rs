@@ -68,7 +68,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
         let options_applied = message.order != 0 || conditions != v1::DeadLetterFilter::default();
         let selection = check_selection(&mut v, namespace, message.topic.clone(), conditions);
         let (triggers, next_page_token) =
-            match self.parse_time_page_start(&mut v, message.order, message.page_size, &message.page_token) {
+            match self.parse_start_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token) {
                 Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
                 None => {
                     v.check_page_size("page_size", message.page_size);

@@ -27,28 +27,28 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
         let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("topic", &debounce_call.trigger.topic).await?;
         intake.encrypt_payload(&id, &mut debounce_call.trigger.payload)?;
-        let _admission = intake
+        let _quota_reservation = intake
             .reserve_quota(|rows| {
                 debounce::count_new_triggers(rows, leader.namespace, &id, &debounce_call, leader.replica.current_time())
             })
             .await?;
         let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(debounce_call))) };
         let outcome = leader.replica.commit_business_command::<Debounces>(leader.namespace, command).await?;
-        let merged_calls = outcome.answer;
-        let receipt = merged_calls.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
+        let round = outcome.answer;
+        let receipt = round.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
         Ok(v1::DebounceResponse {
             namespace: leader.namespace.to_owned(),
-            trigger_id: debounce::trigger_id(&id, merged_calls.number),
-            due: Some(wire::timestamp_to_proto(merged_calls.due())),
+            trigger_id: debounce::trigger_id(&id, round.number),
+            due: Some(wire::timestamp_to_proto(round.due())),
             generation: receipt.generation.number(),
             receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
             replayed: outcome.replayed,
-            deadline: convert::timestamp_field_from_ms(merged_calls.deadline),
-            calls: merged_calls.calls,
-            waits_for: if merged_calls.awaited_round == 0 {
+            deadline: convert::timestamp_field_from_ms(round.deadline),
+            calls: round.calls,
+            waits_for: if round.awaited_round == 0 {
                 String::new()
             } else {
-                debounce::trigger_id(&id, merged_calls.awaited_round)
+                debounce::trigger_id(&id, round.awaited_round)
             },
         })
     }

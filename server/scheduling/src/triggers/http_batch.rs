@@ -25,13 +25,13 @@ use super::TriggerHandler;
 pub(crate) async fn schedule(
     State(api): State<HttpState<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
-    deadline: RequestTimeout,
+    timeout: RequestTimeout,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    use v1::batch_schedule_result::Result as Item;
+    use v1::batch_schedule_result::Result as ItemResult;
     let parsed_items = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
@@ -44,11 +44,11 @@ pub(crate) async fn schedule(
         let handle = async |message, call: Call| {
             api.handler.schedule_batch(message, call.with_api_key_id(key_id).with_trace(trace)).await
         };
-        results = api.answer_within_deadline("BatchSchedule", deadline, message, handle).await?.results;
+        results = api.answer_within_deadline("BatchSchedule", timeout, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
-        Some(Item::Ok(response)) => Ok(response),
-        Some(Item::Error(status)) => Err(status.into()),
+        Some(ItemResult::Ok(response)) => Ok(response),
+        Some(ItemResult::Error(status)) => Err(status.into()),
         None => Err(missing_result_problem()),
     });
     write_results(problems, results, &uri, &headers)
@@ -58,13 +58,13 @@ pub(crate) async fn schedule(
 pub(crate) async fn cancel(
     State(api): State<HttpState<TriggerHandler>>,
     (caller, audit): (Caller, RequestAudit),
-    deadline: RequestTimeout,
+    timeout: RequestTimeout,
     uri: Uri,
     headers: HeaderMap,
     Path(namespace): Path<String>,
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    use v1::batch_cancel_result::Result as Item;
+    use v1::batch_cancel_result::Result as ItemResult;
     let parsed_items = read_items::<v1::BatchCancelRequest, v1::CancelRequest>(&body, &uri)?;
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchCancelRequest { items };
@@ -73,11 +73,11 @@ pub(crate) async fn cancel(
     if !message.items.is_empty() {
         let handle =
             async |message, call: Call| api.handler.cancel_batch(message, call.with_api_key_id(caller.key_id())).await;
-        results = api.answer_within_deadline("BatchCancel", deadline, message, handle).await?.results;
+        results = api.answer_within_deadline("BatchCancel", timeout, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
-        Some(Item::Ok(response)) => Ok(response),
-        Some(Item::Error(status)) => Err(status.into()),
+        Some(ItemResult::Ok(response)) => Ok(response),
+        Some(ItemResult::Error(status)) => Err(status.into()),
         None => Err(missing_result_problem()),
     });
     write_results(problems, results, &uri, &headers)
@@ -142,7 +142,7 @@ fn write_results<R: Name>(
                 body.push(b'}');
             }
             Err(problem) => {
-                let entry = json!({ "problem": problem.for_request(uri.path(), request_id) });
+                let entry = json!({ "problem": problem.with_path_and_request_id(uri.path(), request_id) });
                 body.extend_from_slice(entry.to_string().as_bytes());
             }
         }

@@ -37,7 +37,7 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
         // default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        let start = self.parse_time_page_start(&mut v, message.order, message.page_size, &message.page_token);
+        let start = self.parse_start_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
         let (triggers, next_page_token) = match start {
             Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,

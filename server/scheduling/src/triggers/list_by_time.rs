@@ -90,7 +90,7 @@ pub(super) struct TimePageStart {
 
 impl TriggerHandler {
     /// Validates the page of a request. Returns `None` if the request has the default order.
-    pub(super) fn parse_time_page_start(
+    pub(super) fn parse_start_if_time_ordered(
         &self,
         v: &mut Violations,
         order: i32,

@@ -19,22 +19,22 @@ use crate::convert::{EncodedRequest, ValidatedSchedule};
 pub(super) type ScheduleResult = Result<v1::ScheduleResponse, Error>;
 
 /// Proposes one request, and waits for its result.
-pub(super) async fn schedule_one(partition: &Replica, validated: ValidatedSchedule) -> ScheduleResult {
+pub(super) async fn schedule_one(replica: &Replica, validated: ValidatedSchedule) -> ScheduleResult {
     let ValidatedSchedule { mut command, original_request: original } = validated;
-    original.adopt_rounded_fingerprint(partition, &mut command);
+    original.adopt_rounded_fingerprint(replica, &mut command);
     let pending =
         PendingSchedule { original_request: original, namespace: command.namespace.clone(), id: command.id.clone() };
-    let proposal = partition.proposer().propose(Kind::Schedule(command))?;
-    pending.into_result(partition, proposal.wait().await?.reply)
+    let proposal = replica.proposer().propose(Kind::Schedule(command))?;
+    pending.into_result(replica, proposal.wait().await?.reply)
 }
 
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
-pub(super) fn response_with_state(partition: &Replica, namespace: String, id: String, reply: Reply) -> ScheduleResult {
-    let mut response = wire::schedule_response(partition.number(), namespace, id, reply)?;
+pub(super) fn response_with_state(replica: &Replica, namespace: String, id: String, reply: Reply) -> ScheduleResult {
+    let mut response = wire::schedule_response(replica.number(), namespace, id, reply)?;
     // A duplicate request gets the first request's reply, but the trigger's state may have changed since, so read it.
     // The write has succeeded, so a failed read only leaves the state unset.
     if response.replayed {
-        let stored = partition.point_read_local(|rows| read::get(rows, &response.namespace, &response.id));
+        let stored = replica.point_read_local(|rows| read::get(rows, &response.namespace, &response.id));
         response
             .set_state(stored.ok().flatten().map(|view| wire::trigger_state_to_proto(view.state)).unwrap_or_default());
     }
@@ -49,28 +49,28 @@ struct PendingSchedule {
 }
 
 impl PendingSchedule {
-    fn into_result(self, partition: &Replica, reply: Reply) -> ScheduleResult {
+    fn into_result(self, replica: &Replica, reply: Reply) -> ScheduleResult {
         let reply = match reply {
             Reply::Refused(refusal) => self
-                .reply_if_duplicate(partition, &refusal)?
-                .ok_or(Error::Refused { partition: partition.number(), refusal })?,
+                .reply_if_duplicate(replica, &refusal)?
+                .ok_or(Error::Refused { partition: replica.number(), refusal })?,
             reply => reply,
         };
-        response_with_state(partition, self.namespace, self.id, reply)
+        response_with_state(replica, self.namespace, self.id, reply)
     }
 
     /// Returns the reply to the request that created the trigger, if this request is a duplicate that the state machine
     /// did not recognize. That happens if the two requests write their default values differently.
-    fn reply_if_duplicate(&self, partition: &Replica, refusal: &Refusal) -> Result<Option<Reply>, Error> {
+    fn reply_if_duplicate(&self, replica: &Replica, refusal: &Refusal) -> Result<Option<Reply>, Error> {
         if !matches!(refusal, Refusal::AlreadyExists(_)) {
             return Ok(None);
         }
         let stored =
-            partition.point_read_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
-        let key = partition.payload_keyring().key(&self.namespace).ok();
+            replica.point_read_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
+        let key = replica.payload_keyring().key(&self.namespace).ok();
         Ok(stored
             .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, key.as_ref()))
-            .map(|(_, first)| first))
+            .map(|(_, original_reply)| original_reply))
     }
 }
 
@@ -79,7 +79,7 @@ impl PendingSchedule {
 pub(super) struct BulkProposal<T>(Vec<(Commands, PartitionRequests<T>)>);
 
 struct PartitionRequests<T> {
-    partition: Replica,
+    replica: Replica,
     requests: Vec<(T, PendingSchedule)>,
 }
 
@@ -100,20 +100,20 @@ impl<T> BulkProposal<T> {
     /// [`TriggerIntake`](node::admission::TriggerIntake).
     pub(super) fn add(
         &mut self,
-        partition: &Replica,
+        replica: &Replica,
         ValidatedSchedule { mut command, original_request: original }: ValidatedSchedule,
         reply_to: T,
     ) {
-        original.adopt_rounded_fingerprint(partition, &mut command);
+        original.adopt_rounded_fingerprint(replica, &mut command);
         let command = Command { kind: Some(Kind::Schedule(command)) };
-        let bytes_max = partition.proposer().bulk_bytes_max();
+        let bytes_max = replica.proposer().bulk_bytes_max();
         // Append to the partition's last group. If that is full or missing, start a new one.
-        let last_group = self.0.iter().rposition(|(_, group)| group.partition.number() == partition.number());
+        let last_group = self.0.iter().rposition(|(_, group)| group.replica.number() == replica.number());
         let group_index =
             last_group.filter(|index| self.0[*index].0.try_push(&command, bytes_max)).unwrap_or_else(|| {
                 let mut commands = Commands::default();
                 commands.try_push(&command, bytes_max);
-                self.0.push((commands, PartitionRequests { partition: partition.clone(), requests: Vec::new() }));
+                self.0.push((commands, PartitionRequests { replica: replica.clone(), requests: Vec::new() }));
                 self.0.len() - 1
             });
         let Some(Kind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
@@ -127,7 +127,7 @@ impl<T> BulkProposal<T> {
     /// Queues all requests, so that they share log entries.
     pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
         let propose = |(commands, group): (Commands, PartitionRequests<T>)| QueuedSchedules {
-            proposal: group.partition.proposer().propose_bulk(commands),
+            proposal: group.replica.proposer().propose_bulk(commands),
             group,
         };
         self.0.into_iter().map(propose).collect()
@@ -137,13 +137,13 @@ impl<T> BulkProposal<T> {
 impl<T> QueuedSchedules<T> {
     /// Queues requests as one group, whatever their size.
     pub(super) fn propose_in_one_entry(
-        partition: &Replica,
+        replica: &Replica,
         requests: impl Iterator<Item = (T, ValidatedSchedule)>,
     ) -> QueuedSchedules<T> {
         let mut commands = Commands::default();
-        let mut group = PartitionRequests { partition: partition.clone(), requests: Vec::new() };
+        let mut group = PartitionRequests { replica: replica.clone(), requests: Vec::new() };
         for (reply_to, ValidatedSchedule { mut command, original_request: original }) in requests {
-            original.adopt_rounded_fingerprint(partition, &mut command);
+            original.adopt_rounded_fingerprint(replica, &mut command);
             group.requests.push((
                 reply_to,
                 PendingSchedule {
@@ -154,7 +154,7 @@ impl<T> QueuedSchedules<T> {
             ));
             commands.append(Commands::of(Kind::Schedule(command)));
         }
-        QueuedSchedules { proposal: partition.proposer().propose_bulk(commands), group }
+        QueuedSchedules { proposal: replica.proposer().propose_bulk(commands), group }
     }
 
     /// Waits for the log entry, or fails when `give_up` resolves. Calls `respond` with the result of each request.
@@ -163,7 +163,7 @@ impl<T> QueuedSchedules<T> {
         give_up: impl Future<Output = Error>,
         mut respond: impl FnMut(T, ScheduleResult),
     ) {
-        let QueuedSchedules { group: PartitionRequests { partition, requests }, proposal } = self;
+        let QueuedSchedules { group: PartitionRequests { replica: partition, requests }, proposal } = self;
         let replies = tokio::select! {
             biased;
             replies = async { proposal?.wait().await } => replies,

@@ -86,7 +86,9 @@ impl TriggerHandler {
                     let (_, items) = batch.ordered.entry(number).or_insert_with(|| (replica.clone(), Vec::new()));
                     items.push((index, item));
                 }
-                Ok(replica) if TriggerIntake::can_be_skipped(&self.node, replica, namespace, &item.topic) => {
+                Ok(replica)
+                    if TriggerIntake::needs_no_encryption_or_checks(&self.node, replica, namespace, &item.topic) =>
+                {
                     // The field prefix is empty here, and is added only if there is an error.
                     match convert::validate_schedule(item, self.node.time_zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),

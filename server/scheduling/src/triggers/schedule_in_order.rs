@@ -75,12 +75,14 @@ impl TriggerHandler {
         let mut results = OrderedResults::default();
         let mut remaining = Vec::with_capacity(items.len());
         for (index, item) in items {
-            let prefix = format!("items[{index}].");
-            match convert::validate_schedule(item, self.node.time_zones(), &prefix) {
-                Ok(mut validated) => match self.check_and_encrypt(&partition, &mut validated.command, &prefix).await {
-                    Ok(()) => remaining.push((index, validated)),
-                    Err(error) => results.record_failure(index, namespace_and_tag(&validated.command), error),
-                },
+            let error_field_prefix = format!("items[{index}].");
+            match convert::validate_schedule(item, self.node.time_zones(), &error_field_prefix) {
+                Ok(mut validated) => {
+                    match self.check_and_encrypt(&partition, &mut validated.command, &error_field_prefix).await {
+                        Ok(()) => remaining.push((index, validated)),
+                        Err(error) => results.record_failure(index, namespace_and_tag(&validated.command), error),
+                    }
+                }
                 Err(error) => results.by_index.push((index, Err(error))),
             }
         }
@@ -120,10 +122,15 @@ impl TriggerHandler {
         }
     }
 
-    async fn check_and_encrypt(&self, partition: &Replica, command: &mut Schedule, prefix: &str) -> Result<(), Error> {
+    async fn check_and_encrypt(
+        &self,
+        partition: &Replica,
+        command: &mut Schedule,
+        error_field_prefix: &str,
+    ) -> Result<(), Error> {
         let namespace = command.namespace.clone();
         let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
-        intake.check_schedule_topic(prefix, command).await?;
+        intake.check_schedule_topic(error_field_prefix, command).await?;
         intake.encrypt_schedule(command)
     }
 

@@ -41,8 +41,8 @@ struct ResponseSlot {
 
 impl ResponseSlot {
     fn send(self, response: ScheduleResult) {
-        use v1::schedule_stream_response::Result as Item;
-        let result = response.map_or_else(|error| Item::Error(status::to_status_message(error)), Item::Ok);
+        use v1::schedule_stream_response::Result as ItemResult;
+        let result = response.map_or_else(|error| ItemResult::Error(status::to_status_message(error)), ItemResult::Ok);
         self.permit.send(Ok(v1::ScheduleStreamResponse { sequence: self.sequence, result: Some(result) }));
     }
 
@@ -147,14 +147,14 @@ impl TriggerHandler {
     }
 
     async fn schedule_as_batch(&self, items: Vec<(ResponseSlot, v1::ScheduleRequest)>, call: Call) {
-        use v1::batch_schedule_result::Result as Item;
+        use v1::batch_schedule_result::Result as ItemResult;
         let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
         let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
         match tokio::time::timeout(call.time_left(), batch).await.unwrap_or_else(|_| Err(timeout_error())) {
             Ok(response) => slots.into_iter().zip(response.results).for_each(|(slot, item)| {
                 slot.send(match item.result {
-                    Some(Item::Ok(response)) => Ok(response),
-                    Some(Item::Error(error)) => Err(Error::Remote(Box::new(status::from_status_message(error)))),
+                    Some(ItemResult::Ok(response)) => Ok(response),
+                    Some(ItemResult::Error(error)) => Err(Error::Remote(Box::new(status::from_status_message(error)))),
                     None => Err(timeout_error()),
                 })
             }),
@@ -189,7 +189,7 @@ impl TriggerHandler {
         }
         let (namespace, partition) = self.namespace_and_partition(&message);
         if let Some(partition) = &partition.replica_if_leader()
-            && TriggerIntake::can_be_skipped(&self.node, partition, namespace, &message.topic)
+            && TriggerIntake::needs_no_encryption_or_checks(&self.node, partition, namespace, &message.topic)
         {
             return match convert::validate_schedule(message, self.node.time_zones(), "") {
                 Ok(validated) => arrivals.bulk.add(partition, validated, slot),

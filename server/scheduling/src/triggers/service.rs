@@ -90,10 +90,12 @@ impl TriggerHandler {
         // Polled in order, so that all are queued before any is answered.
         let items = message.items.into_iter().map(|item| self.call_leader(item, call));
         let results = join_all(items).await.into_iter().enumerate().map(|(index, result)| {
-            use v1::batch_cancel_result::Result as Item;
+            use v1::batch_cancel_result::Result as ItemResult;
             let item = match result {
-                Ok(ok) => Item::Ok(ok),
-                Err(error) => Item::Error(status::to_status_message(prefix_fields(&format!("items[{index}]."), error))),
+                Ok(ok) => ItemResult::Ok(ok),
+                Err(error) => {
+                    ItemResult::Error(status::to_status_message(prefix_fields(&format!("items[{index}]."), error)))
+                }
             };
             v1::BatchCancelResult { result: Some(item) }
         });

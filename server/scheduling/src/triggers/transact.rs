@@ -49,7 +49,7 @@ impl TriggerHandler {
                 schedules.push(&*schedule);
             }
         }
-        let _admission = intake.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
+        let _quota_reservation = intake.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
         match leader.replica.commit_scheduler_command(Kind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {

@@ -244,11 +244,11 @@ impl RunningWatch {
         let mut progress = self.progress.lock();
         progress.positions.insert(partition.number(), position);
         if let Some(replica) = partition.local_replica().filter(|_| self.selection.id.is_none()) {
-            let hold = progress
+            let retention_guard = progress
                 .retention_guards
                 .entry(partition.number())
                 .or_insert_with(|| replica.published_state().pin_changes_after(position.index));
-            hold.advance(position.index);
+            retention_guard.advance(position.index);
         } else {
             progress.retention_guards.remove(&partition.number());
         }

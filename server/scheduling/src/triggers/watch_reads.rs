@@ -90,15 +90,15 @@ impl Query for RetainChangesQuery {
         let position = WatchPosition::from(*replica.published_state().watch_progress().borrow());
         let index = self.after_index.unwrap_or(position.index);
         if self.should_retain {
-            let hold = replica.published_state().pin_changes_after(index);
+            let changes_pin = replica.published_state().pin_changes_after(index);
             tokio::spawn(async move {
                 tokio::time::sleep(RETAIN_CHANGES_FOR).await;
-                drop(hold);
+                drop(changes_pin);
             });
         }
-        let is_kept = replica.published_state().has_changes_after(index);
+        let has_all_changes = replica.published_state().has_changes_after(index);
         replica.check_open()?;
-        Ok(RetainedChanges { position, has_all_changes: is_kept })
+        Ok(RetainedChanges { position, has_all_changes })
     }
 }
 

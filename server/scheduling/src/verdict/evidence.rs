@@ -160,9 +160,9 @@ impl Query for EvidenceQuery {
         let mut evidence =
             replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
         for topic in topics.iter().filter(|topic| !topic.deleted) {
-            let part = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
-            if let Some(part) = part.filter(|part| part.blocked > 0) {
-                part.longest_blocked_ms =
+            let topic_evidence = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
+            if let Some(topic_evidence) = topic_evidence.filter(|part| part.blocked > 0) {
+                topic_evidence.longest_blocked_ms =
                     replica.longest_blocked(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
             }
         }
@@ -190,24 +190,25 @@ impl EvidenceQuery {
             .filter(|topic| is_wanted_namespace(&topic.namespace) && !topic.deleted && !is_internal(topic));
         let mut stored = Vec::new();
         for topic in topics {
-            stored.push((topic, topic_evidence(rows, topic, wheel_counts, dispatch_state, now)?));
+            stored.push((topic, read_topic_evidence(rows, topic, wheel_counts, dispatch_state, now)?));
         }
         narrow_cells(rows, wheel_counts, &mut stored)?;
 
         let mut evidence = BTreeMap::<NamespacedTopic, TopicEvidence>::new();
-        let has_blocked = stored.iter().any(|(_, part)| part.blocked > 0);
-        for (topic, mut part) in stored {
-            if has_blocked && part.dead_or_retrying > 0 {
+        let has_blocked = stored.iter().any(|(_, topic_evidence)| topic_evidence.blocked > 0);
+        for (topic, mut topic_evidence) in stored {
+            if has_blocked && topic_evidence.dead_or_retrying > 0 {
                 let all = ListQuery::of_dead_letters(&topic.namespace);
                 let query = ListQuery { topic: Some(topic.name.clone()), limit: DEAD_LETTERS_MAX, ..all };
-                part.blocking_dead_letters =
+                topic_evidence.blocking_dead_letters =
                     read::list(rows, &query, None)?.items.iter().filter(|letter| letter.blocks_others).count() as u64;
             }
-            part.follow_on_per_trigger = follow_on::estimate_triggers_per_gift(rows, topic, &part.cells)?;
-            for name in part.follow_on_per_trigger.keys() {
+            topic_evidence.follow_on_per_trigger =
+                follow_on::estimate_triggers_per_gift(rows, topic, &topic_evidence.cells)?;
+            for name in topic_evidence.follow_on_per_trigger.keys() {
                 evidence.entry((topic.namespace.clone(), name.clone())).or_default();
             }
-            evidence.insert((topic.namespace.clone(), topic.name.clone()), part);
+            evidence.insert((topic.namespace.clone(), topic.name.clone()), topic_evidence);
         }
         for (namespace, group) in upcoming::read_series_groups(rows, is_wanted_namespace, (now, now + LOOKAHEAD_MS))? {
             evidence.entry((namespace, group.series.settings.template.topic.clone())).or_default().series.push(group);
@@ -218,11 +219,12 @@ impl EvidenceQuery {
 
         add_executors(&mut evidence, dispatch_state);
         let served = delivery::topics_with_executor(dispatch_state);
-        for ((namespace, name), part) in &mut evidence {
-            part.pause = pause::effective_pause(&part.settings, read::paused_namespace(rows, namespace, name)?);
-            part.has_executor = served.contains(&(namespace.as_str(), name.as_str()));
-            part.namespace = namespace.clone();
-            part.name = name.clone();
+        for ((namespace, name), topic_evidence) in &mut evidence {
+            topic_evidence.pause =
+                pause::effective_pause(&topic_evidence.settings, read::paused_namespace(rows, namespace, name)?);
+            topic_evidence.has_executor = served.contains(&(namespace.as_str(), name.as_str()));
+            topic_evidence.namespace = namespace.clone();
+            topic_evidence.name = name.clone();
         }
         Ok(evidence)
     }
@@ -232,39 +234,39 @@ impl EvidenceQuery {
 fn add_executors(evidence: &mut BTreeMap<NamespacedTopic, TopicEvidence>, dispatch_state: &DispatchStatus) {
     for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
         for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
-            if let Some(part) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
-                *part.credit_by_executor.entry(session.executor.to_string()).or_default() +=
+            if let Some(topic_evidence) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
+                *topic_evidence.credit_by_executor.entry(session.executor.to_string()).or_default() +=
                     session.credit + session.in_flight;
-                part.handlers_by_executor.insert(session.executor.to_string(), *handlers);
+                topic_evidence.handlers_by_executor.insert(session.executor.to_string(), *handlers);
             }
         }
     }
 }
 
-fn topic_evidence(
+fn read_topic_evidence(
     rows: &dyn Read,
     topic: &Topic,
     wheel_counts: &WheelCounts,
     dispatch_state: &DispatchStatus,
     now: u64,
 ) -> Result<TopicEvidence, StoreError> {
-    let mut part =
+    let mut evidence =
         TopicEvidence { settings: topic.settings.clone(), settings_version: topic.version, ..TopicEvidence::default() };
     for class in Class::ALL {
         let lane = topic.lane(class);
-        let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
-        let due = live.saturating_sub(wheel_counts.not_due_in_lane(lane));
+        let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
+        let due = unfinished.saturating_sub(wheel_counts.not_due_in_lane(lane));
         if class == Class::Dead || class.is_retry() {
-            part.dead_or_retrying += live;
+            evidence.dead_or_retrying += unfinished;
         }
         if class == Class::Blocked {
-            part.blocked = due
+            evidence.blocked = due
                 + wheel_counts.blocked_slots.get(&topic.id).into_iter().flatten().map(|(.., count)| count).sum::<u64>();
-        } else if live > 0 && class.is_deliverable() {
-            part.lane_class_bits |= 1 << class as u32;
+        } else if unfinished > 0 && class.is_deliverable() {
+            evidence.lane_class_bits |= 1 << class as u32;
             let status = dispatch_state.dispatcher.lanes.iter().find(|status| status.lane == lane);
-            let in_flight = status.map_or(0, |status| status.held as u64);
-            part.running += in_flight;
+            let in_flight = status.map_or(0, |status| status.dispatched as u64);
+            evidence.running += in_flight;
             // Without a status, the dispatcher has finished this work since the snapshot.
             let Some(status) = status.filter(|_| due > in_flight) else { continue };
             let oldest = match status.oldest_ready {
@@ -272,19 +274,19 @@ fn topic_evidence(
                 None => oldest_waiting_due_from_rows(rows, lane, in_flight, now)?,
             };
             let from = oldest.unwrap_or(now).min(now);
-            part.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_count: 0 });
-            part.waiting = part.waiting + due - in_flight;
-            part.longest_wait_ms = part.longest_wait_ms.max(now - from);
+            evidence.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_count: 0 });
+            evidence.waiting = evidence.waiting + due - in_flight;
+            evidence.longest_wait_ms = evidence.longest_wait_ms.max(now - from);
         }
     }
     let slots = wheel_counts.deliverable_slots.get(&topic.id).into_iter().flatten();
-    part.cells.extend(slots.map(|&(from, to, certain)| DueCell {
+    evidence.cells.extend(slots.map(|&(from, to, certain)| DueCell {
         from: from.max(now).min(to),
         to,
         certain_count: certain,
         possible_count: 0,
     }));
-    Ok(part)
+    Ok(evidence)
 }
 
 /// Returns the due time of the oldest waiting trigger of a lane, for when the dispatcher has none of them in memory.
@@ -305,7 +307,7 @@ fn oldest_waiting_due_from_rows(
         return Ok(Some(row.position.due.as_millis()));
     }
     // In a paused or rate-limited lane, triggers also wait after the released mark.
-    let Some(released) = read::lane(rows, lane)?.released else { return Ok(None) };
+    let Some(released) = read::lane_marks(rows, lane)?.released else { return Ok(None) };
     first_due(rows, lane, released.next(), end)
 }
 
@@ -318,10 +320,14 @@ fn narrow_cells(
     topics: &mut [(&Topic, TopicEvidence)],
 ) -> Result<(), StoreError> {
     let mut coarse = Vec::new();
-    for (topic, part) in topics {
-        let first_wheel_cell = part.cells.len() - wheel_counts.deliverable_slots.get(&topic.id).map_or(0, Vec::len);
+    for (topic, topic_evidence) in topics {
+        let first_wheel_cell =
+            topic_evidence.cells.len() - wheel_counts.deliverable_slots.get(&topic.id).map_or(0, Vec::len);
         coarse.extend(
-            part.cells[first_wheel_cell..].iter_mut().filter(|cell| cell.to > cell.from).map(|cell| (*topic, cell)),
+            topic_evidence.cells[first_wheel_cell..]
+                .iter_mut()
+                .filter(|cell| cell.to > cell.from)
+                .map(|cell| (*topic, cell)),
         );
     }
     if coarse.len() > NARROWED_SLOTS_MAX {

@@ -49,9 +49,9 @@ pub(super) struct TopicLoad {
     pub cells: Vec<DueCell>,
     /// The number of triggers in the cells that cannot add to a backlog: their series skips or replaces an occurrence
     /// while the previous one has not ended.
-    pub non_overlapping: u64,
+    pub non_overlapping_series_triggers: u64,
     /// Some of its series are missing from the cells.
-    pub lacks_series_occurrences: bool,
+    pub has_uncounted_series: bool,
     /// Its work is in several lanes, so that later work may overtake earlier work.
     pub has_several_lanes: bool,
     /// Sent gifts create some of its work.
@@ -183,11 +183,16 @@ fn add_series(
     now: u64,
 ) {
     let mut minutes = BTreeMap::new();
-    for SeriesGroup { series, series_count: count, overdue_count: owed } in series {
+    for SeriesGroup { series, series_count: count, overdue_count } in series {
         let timestamps = occurrences_of(&series);
-        load.lacks_series_occurrences |= timestamps.is_none();
+        load.has_uncounted_series |= timestamps.is_none();
         // Overdue occurrences may run at any moment.
-        load.cells.extend((owed > 0).then_some(DueCell { from: now, to: now, certain_count: 0, possible_count: owed }));
+        load.cells.extend((overdue_count > 0).then_some(DueCell {
+            from: now,
+            to: now,
+            certain_count: 0,
+            possible_count: overdue_count,
+        }));
         for (number, at) in timestamps.into_iter().flatten().enumerate() {
             let cell = minutes.entry(at / 60_000).or_insert(DueCell { from: at, ..DueCell::default() });
             cell.from = cell.from.min(at);
@@ -195,7 +200,7 @@ fn add_series(
             // The overlap policy may skip any occurrence after the first.
             if number > 0 && series.settings.overlap() != Overlap::Allow {
                 cell.possible_count += count;
-                load.non_overlapping += count;
+                load.non_overlapping_series_triggers += count;
             } else {
                 cell.certain_count += count;
             }
@@ -211,7 +216,7 @@ fn add_follow_on(topics: &mut BTreeMap<NamespacedTopic, Vec<TopicEvidence>>, now
     for ((namespace, _), parts) in topics.iter() {
         let rate = parts.iter().map(|part| part.settings.rate_per_second_total).max().unwrap_or(0);
         // The partitions share the rate.
-        let cost_ms = if rate == 0 { 0.0 } else { 1_000.0 * parts.len() as f64 / f64::from(rate) };
+        let ms_per_trigger = if rate == 0 { 0.0 } else { 1_000.0 * parts.len() as f64 / f64::from(rate) };
         for (part, (topic, created_per_trigger)) in
             parts.iter().flat_map(|part| part.follow_on_per_trigger.iter().map(move |entry| (part, entry)))
         {
@@ -220,7 +225,7 @@ fn add_follow_on(topics: &mut BTreeMap<NamespacedTopic, Vec<TopicEvidence>>, now
             let mut remainder = 0.0;
             for cell in &part.cells {
                 let start = busy_until.max(cell.from as f64);
-                let work_ms = cell.worst_case_count() as f64 * cost_ms;
+                let work_ms = cell.worst_case_count() as f64 * ms_per_trigger;
                 let pieces = (work_ms as u64 / 1_000).clamp(1, FOLLOW_ON_CELLS_MAX.min(cell.worst_case_count()));
                 for piece in 0..pieces {
                     let from = (start + work_ms * piece as f64 / pieces as f64) as u64;

@@ -179,7 +179,7 @@ impl<'a> TopicModel<'a> {
     }
 
     /// Returns the speed of the rate limit or concurrency limit, if the executors have kept up with it.
-    fn binding_limit(&self) -> Option<f64> {
+    fn speed_of_reached_limit(&self) -> Option<f64> {
         let &(kind, per_second) = self.speed_limits.first()?;
         (kind != Kind::SlowExecutors && self.expected_rate? >= KEPT_UP_RATIO * per_second).then_some(per_second)
     }
@@ -187,16 +187,16 @@ impl<'a> TopicModel<'a> {
     /// Returns the handlers to set aside for it: those that its limit allows, or one for each job of unknown length.
     fn reserved_handlers(&self) -> f64 {
         match self.expected_rate {
-            Some(_) => {
-                self.binding_limit().map_or(0.0, |per_second| (per_second * self.worst_case_run_ms() / 1e3).ceil())
-            }
-            None => (self.trigger_count - self.load.non_overlapping + self.load.running) as f64,
+            Some(_) => self
+                .speed_of_reached_limit()
+                .map_or(0.0, |per_second| (per_second * self.worst_case_run_ms() / 1e3).ceil()),
+            None => (self.trigger_count - self.load.non_overlapping_series_triggers + self.load.running) as f64,
         }
     }
 
     /// Returns the topic's work as input for the model of a queue at `bottleneck`, with `running` jobs in flight.
     fn flow(&self, bottleneck: Bottleneck, running: u64) -> TopicFlow<'a> {
-        let unfinished_max = self.trigger_count - self.load.non_overlapping + running;
+        let unfinished_max = self.trigger_count - self.load.non_overlapping_series_triggers + running;
         TopicFlow {
             cells: &self.load.cells,
             bottleneck,
@@ -217,19 +217,19 @@ impl<'a> TopicModel<'a> {
         let now = self.cluster.now;
         let mut findings = Vec::new();
         let has_certain_work = load.cells.iter().any(|cell| cell.certain_count > 0);
-        let expected = self.trigger_count + load.blocked;
+        let expected_triggers = self.trigger_count + load.blocked;
         let about_all_work = |kind| Finding {
             at: timestamp_field_from_ms(load.cells.first().map_or(now, |first| first.from)),
-            ..self.finding(kind, expected)
+            ..self.finding(kind, expected_triggers)
         };
-        if load.pause.is_some() && expected > 0 {
+        if load.pause.is_some() && expected_triggers > 0 {
             findings.push((has_certain_work, Finding { pause: load.pause.clone(), ..about_all_work(Kind::Paused) }));
         }
         // A worker that polls counts as an executor between its polls, but its pause may exceed the lateness target.
         let is_between_polls =
             load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
         let is_connecting = self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.unknown_partitions.is_empty();
-        if expected > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
+        if expected_triggers > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
             findings.push((has_certain_work && load.partitions_with_executor == 0, about_all_work(Kind::NoExecutor)));
         }
         if let Some(finding) = self.certain_delay() {
@@ -245,7 +245,7 @@ impl<'a> TopicModel<'a> {
         let has_many_failures =
             failed > completed || (failed >= ATTEMPTS_MIN && failed * FAILING_ONE_IN >= failed + completed);
         // Failures are over when their triggers have ended, unless more work comes and none has succeeded.
-        if has_many_failures && (load.dead_or_retrying > 0 || (completed == 0 && expected > 0)) {
+        if has_many_failures && (load.dead_or_retrying > 0 || (completed == 0 && expected_triggers > 0)) {
             let failing = Finding {
                 error: load.recent_activity.most_frequent_error.clone(),
                 ..self.finding(Kind::Failing, failed)
@@ -259,7 +259,7 @@ impl<'a> TopicModel<'a> {
             let is_stuck = load.longest_blocked_ms >= BLOCKED_PROBLEM_AFTER_MS.max(load.lateness_target_ms);
             findings.push((is_stuck, self.overdue_finding(Kind::Blocked, load.blocked, load.longest_blocked_ms)));
         }
-        if load.lacks_series_occurrences {
+        if load.has_uncounted_series {
             findings.push((false, self.finding(Kind::Unavailable, 0)));
         }
         findings
@@ -277,7 +277,8 @@ impl<'a> TopicModel<'a> {
                 // Executors also take work in advance.
                 _ => (load.credit as f64 + per_second, MEASUREMENT_MARGIN),
             };
-            let bottleneck = Bottleneck { slots, ms_per_trigger: 1e3 / per_second / margin, run_ms: 0.0 };
+            let bottleneck =
+                Bottleneck { parallel_triggers: slots, ms_per_trigger: 1e3 / per_second / margin, run_ms: 0.0 };
             Some((kind, queue::missed_at_best(&load.cells, bottleneck, self.cluster.now, load.lateness_target_ms)?))
         });
         self.longest_delay(missed)
@@ -294,10 +295,14 @@ impl<'a> TopicModel<'a> {
         let limit = |limit: u32| (limit > 0).then_some(f64::from(limit));
         // Busy nodes use less than the rate, because its shares move between the partitions.
         let rate = limit(load.settings.rate_per_second_total).and_then(|rate| {
-            worst(Bottleneck { slots: 1.0, ms_per_trigger: 1e3 / rate * MEASUREMENT_MARGIN, run_ms: 0.0 }, 0)
+            worst(
+                Bottleneck { parallel_triggers: 1.0, ms_per_trigger: 1e3 / rate * MEASUREMENT_MARGIN, run_ms: 0.0 },
+                0,
+            )
         });
-        let concurrency = limit(load.settings.concurrency_total)
-            .and_then(|slots| worst(Bottleneck { slots, ms_per_trigger: run_ms / slots, run_ms }, load.running));
+        let concurrency = limit(load.settings.concurrency_total).and_then(|slots| {
+            worst(Bottleneck { parallel_triggers: slots, ms_per_trigger: run_ms / slots, run_ms }, load.running)
+        });
         let has_measured_maximum = self.speed_limits.iter().any(|(kind, _)| *kind == Kind::SlowExecutors);
         let missed = [
             (Kind::RateLimit, rate),
@@ -348,9 +353,11 @@ impl<'a> TopicModel<'a> {
             [0, LOOKAHEAD_MS / 60_000 / 2].map(|rank| counts.get(rank as usize).copied().unwrap_or(0));
         let threshold = PEAK_TRIGGERS_PER_MINUTE_MIN.max(busiest / 5).max(median * 2);
         let fastest = self.speed_limits.first().map_or(f64::INFINITY, |(_, per_second)| *per_second);
-        let slowest =
-            self.binding_limit().or(self.expected_rate).map_or(0.0, |expected_rate| expected_rate.min(fastest));
-        let costs = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_MS)];
+        let slowest = self
+            .speed_of_reached_limit()
+            .or(self.expected_rate)
+            .map_or(0.0, |expected_rate| expected_rate.min(fastest));
+        let ms_per_trigger_bounds = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_MS)];
         // The earliest and the latest time at which the work so far has been dispatched.
         let mut busy_until = [now as f64; 2];
         let mut peaks = Vec::<PeakEstimate>::new();
@@ -361,7 +368,7 @@ impl<'a> TopicModel<'a> {
             let is_busy = count(minute) >= threshold;
             let continues = open_until > 0 && (busy_until[0] > start as f64 || (is_busy && start <= open_until));
             for cell in minute {
-                for (busy_until, cost_ms) in busy_until.iter_mut().zip(costs) {
+                for (busy_until, cost_ms) in busy_until.iter_mut().zip(ms_per_trigger_bounds) {
                     *busy_until = (busy_until.max(cell.from as f64) + cell.worst_case_count() as f64 * cost_ms)
                         .max(cell.to as f64);
                 }
@@ -380,8 +387,8 @@ impl<'a> TopicModel<'a> {
     }
 
     /// Describes a peak. `group` has the topics that use the same executors, and so may delay it.
-    fn describe_peak(&self, burst: PeakEstimate, group: &[&TopicModel<'_>]) -> Peak {
-        let PeakEstimate { start, count, dispatched_by: [earliest, latest] } = burst;
+    fn describe_peak(&self, peak: PeakEstimate, group: &[&TopicModel<'_>]) -> Peak {
+        let PeakEstimate { start, count, dispatched_by: [earliest, latest] } = peak;
         let delay_ms = |other: &&TopicModel<'_>| {
             let cost_ms = other.expected_rate.map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate);
             let mut busy_until = 0.0;
@@ -401,7 +408,7 @@ impl<'a> TopicModel<'a> {
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
         let allowed_ms = FINISH_UNCERTAINTY_ALLOWED_MS
             .max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
-        let is_incomplete = !self.cluster.unknown_partitions.is_empty() || self.load.lacks_series_occurrences;
+        let is_incomplete = !self.cluster.unknown_partitions.is_empty() || self.load.has_uncounted_series;
         let no_finish_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
         let obstacle = no_finish_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
         let limit = self.speed_limits.first().map(|(kind, _)| *kind);
@@ -445,24 +452,31 @@ fn executor_groups<'a>(topics: &'a [TopicModel<'a>]) -> Vec<Vec<&'a TopicModel<'
 /// Returns, for each topic of a group, the work that its executors may delay.
 fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarget>> {
     // Shards may send all deliveries to the smallest executor.
-    let slots = f64::from(*group.iter().flat_map(|topic| topic.load.handlers_by_executor.values()).min().unwrap_or(&1));
+    let smallest_executor_handlers =
+        f64::from(*group.iter().flat_map(|topic| topic.load.handlers_by_executor.values()).min().unwrap_or(&1));
     // A topic forms no queue at the executors if they can spare the handlers that it may occupy.
     let reserved: f64 = group.iter().map(|topic| topic.reserved_handlers()).sum();
-    let unreserved = if reserved < slots { slots - reserved } else { slots };
+    let unreserved = if reserved < smallest_executor_handlers {
+        smallest_executor_handlers - reserved
+    } else {
+        smallest_executor_handlers
+    };
     let flows = group.iter().map(|topic| {
-        if topic.expected_rate.is_none() && reserved < slots {
+        if topic.expected_rate.is_none() && reserved < smallest_executor_handlers {
             return TopicFlow {
                 unfinished_max: 0,
-                ..topic.flow(Bottleneck { slots: unreserved, ms_per_trigger: 0.0, run_ms: 0.0 }, 0)
+                ..topic.flow(Bottleneck { parallel_triggers: unreserved, ms_per_trigger: 0.0, run_ms: 0.0 }, 0)
             };
         }
-        let cost_ms = topic
-            .expected_rate
-            .map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate * MEASUREMENT_MARGIN * slots / unreserved);
+        let cost_ms = topic.expected_rate.map_or(UNKNOWN_MS, |expected_rate| {
+            1e3 / expected_rate * MEASUREMENT_MARGIN * smallest_executor_handlers / unreserved
+        });
         let run_ms = topic.worst_case_run_ms()
             + if topic.load.handlers_by_executor.len() > 1 { BUSY_EXECUTOR_WAIT_MS } else { 0.0 };
-        let flow = topic.flow(Bottleneck { slots: unreserved, ms_per_trigger: cost_ms, run_ms }, topic.load.running);
-        let is_limited = topic.binding_limit().is_some() && (group.len() == 1 || reserved < slots);
+        let flow = topic
+            .flow(Bottleneck { parallel_triggers: unreserved, ms_per_trigger: cost_ms, run_ms }, topic.load.running);
+        let is_limited =
+            topic.speed_of_reached_limit().is_some() && (group.len() == 1 || reserved < smallest_executor_handlers);
         if is_limited { TopicFlow { cells: &[], running: 0, unfinished_max: 0, ..flow } } else { flow }
     });
     queue::missed_at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.has_several_lanes), now)

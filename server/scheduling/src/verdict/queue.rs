@@ -25,7 +25,7 @@ const OVERTAKING_WINDOW_MS: f64 = 100.0;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bottleneck {
     /// The number of triggers that pass at once.
-    pub slots: f64,
+    pub parallel_triggers: f64,
     /// The interval at which further triggers pass.
     pub ms_per_trigger: f64,
     /// How long a trigger keeps its slot.
@@ -63,7 +63,7 @@ pub(super) fn missed_at_best(
         busy_until = backlog_end(busy_until).max(cell.from.max(now) as f64)
             + cell.certain_count as f64 * bottleneck.ms_per_trigger;
         last_due = cell.to.max(last_due);
-        let late_ms = busy_until - bottleneck.slots * bottleneck.ms_per_trigger - last_due as f64;
+        let late_ms = busy_until - bottleneck.parallel_triggers * bottleneck.ms_per_trigger - last_due as f64;
         if late_ms > target_ms as f64 {
             let count = ((late_ms - target_ms as f64) / bottleneck.ms_per_trigger).ceil() as u64;
             MissedTarget::add(&mut missed, cell.from, count.min(cell.certain_count), late_ms);
@@ -87,7 +87,7 @@ pub(super) struct TopicFlow<'a> {
 /// Unless `is_in_order`, any trigger may be the last to leave the queue.
 pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u64) -> Vec<Option<MissedTarget>> {
     let mut missed = vec![None; flows.len()];
-    let slots = flows.iter().map(|flow| flow.bottleneck.slots).fold(f64::MAX, f64::min);
+    let slots = flows.iter().map(|flow| flow.bottleneck.parallel_triggers).fold(f64::MAX, f64::min);
     if flows.iter().map(|flow| flow.unfinished_max).sum::<u64>() as f64 <= slots {
         return missed;
     }
@@ -140,7 +140,8 @@ pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u
                 waited.entry(other).or_insert((earlier.from, count));
             }
             waited.entry(flow_index).or_insert((cell.from, 0)).1 += cell.worst_case_count();
-            let wait_ms = (busy_ms.min(work_max_ms) - slots * bottleneck.ms_per_trigger).max(0.0) + queue.run_ms;
+            let wait_ms =
+                (busy_ms.min(work_max_ms) - slots * bottleneck.ms_per_trigger).max(0.0) + queue.longest_run_ms;
             longest_wait_ms = wait_ms.max(longest_wait_ms);
         }
         undispatched.push((flow_index, cell));
@@ -165,7 +166,7 @@ struct UnfinishedWork {
     /// The time for which all of it keeps the bottleneck busy.
     work_ms: f64,
     /// The longest run time since it was empty.
-    run_ms: f64,
+    longest_run_ms: f64,
 }
 
 impl UnfinishedWork {
@@ -173,7 +174,7 @@ impl UnfinishedWork {
         self.cells.push_back((end, count, work_ms));
         self.count += count;
         self.work_ms += work_ms;
-        self.run_ms = self.run_ms.max(run_ms);
+        self.longest_run_ms = self.longest_run_ms.max(run_ms);
     }
 
     /// Removes the work that has ended at this time.
@@ -185,7 +186,7 @@ impl UnfinishedWork {
         }
         if self.cells.is_empty() {
             self.work_ms = 0.0;
-            self.run_ms = 0.0;
+            self.longest_run_ms = 0.0;
         }
     }
 }

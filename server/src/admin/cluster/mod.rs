@@ -115,9 +115,9 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let accepted = partition.accept_own_clock()?;
-        tracing::warn!(partition = partition.number(), %accepted, "an operator accepted this node's clock");
-        Ok(v1::AcceptClockResponse { accepted: Some(wire::timestamp_to_proto(accepted)) })
+        let accepted_time = partition.accept_own_clock()?;
+        tracing::warn!(partition = partition.number(), accepted = %accepted_time, "an operator accepted this node's clock");
+        Ok(v1::AcceptClockResponse { accepted: Some(wire::timestamp_to_proto(accepted_time)) })
     }
 }
 
@@ -133,7 +133,7 @@ impl AdminHandler {
     {
         let change = tokio::spawn(change(self.node.clone()));
         match tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, change).await {
-            Ok(Ok(result)) => result.map_err(|error| change_error(0, error)),
+            Ok(Ok(result)) => result.map_err(|error| membership_change_error(0, error)),
             Ok(Err(panic)) => Err(Error::Internal(panic.to_string())),
             Err(_) => Err(Error::MembershipBusy {
                 reason: "the change is still in progress; see `bosingak cluster status`".into(),
@@ -152,7 +152,7 @@ pub(super) fn has_lost_data(survey: &Survey, member: u64) -> bool {
     matches!(survey.get(&member), Some(Ok(report)) if report.has_no_data())
 }
 
-pub(super) fn change_error(partition: u32, error: raft::ChangeError) -> Error {
+pub(super) fn membership_change_error(partition: u32, error: raft::ChangeError) -> Error {
     use raft::ChangeError;
     match error {
         ChangeError::NotLeader { leader } => {

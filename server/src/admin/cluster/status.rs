@@ -98,7 +98,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
                 scheduling::topic_warnings(&self.node).await,
                 node::health::warnings::for_cluster(
                     &self.node,
-                    scheduling::series::skipping_warnings(&self.node).await,
+                    scheduling::series::repeated_skip_warnings(&self.node).await,
                 ),
             ]
             .concat(),

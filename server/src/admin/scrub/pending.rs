@@ -76,11 +76,11 @@ impl PendingScrubs {
         let rows = RaftRows(&store);
         let first_erasure_after =
             |index| erasure::first_time_after_index(&rows, index).map_err(|error| error.to_string());
-        if let Some(since) = first_erasure_after(scrubbed.files_index)?.into_iter().chain(abandoned_at).min() {
+        if let Some(since) = first_erasure_after(scrubbed.files_scrubbed_index)?.into_iter().chain(abandoned_at).min() {
             self.partitions.push(UnscrubbedPartition {
                 partition: number,
                 oldest_erasure: since,
-                oldest_erasure_in_tables: first_erasure_after(scrubbed.rows_index)?,
+                oldest_erasure_in_tables: first_erasure_after(scrubbed.rows_scrubbed_index)?,
             });
         }
         // Entries below feature level 4 do not record their erasures.

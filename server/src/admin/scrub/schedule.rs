@@ -145,7 +145,7 @@ impl ScrubTask {
     /// Returns whether a peak is near. A failed forecast counts as no peak, so that a lasting failure delays no scrub.
     async fn has_peak(&self) -> bool {
         matches!(
-            peak::find(&self.node, &self.forecast_handler, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await,
+            peak::describe_if_any(&self.node, &self.forecast_handler, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await,
             Ok(Some(_))
         )
     }

@@ -363,7 +363,7 @@ impl World {
         if let Some(open) = self.streams.get(&stream) {
             self.handovers.greeted(open.worker, stream);
         }
-        let held = |desk: &Desk| desk.driver.dispatcher.status(now).held;
+        let held = |desk: &Desk| desk.driver.dispatcher.status(now).dispatched;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
@@ -481,7 +481,7 @@ impl World {
 
     /// Closes the dispatcher at the end of a term, and redirects its executors to the new leader.
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
-        let holds = desk.driver.dispatcher.status(Now::default()).held > 0;
+        let holds = desk.driver.dispatcher.status(Now::default()).dispatched > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
         for call in desk.aborts.into_values() {
             self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::outcome_unknown()));

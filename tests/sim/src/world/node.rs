@@ -358,7 +358,7 @@ impl World {
             return;
         };
         self.coverage.splits += 1;
-        let split = counting.split;
+        let split = counting.slot;
         if !drift.0.is_empty() {
             self.broke(format!("node {number}: the wheel and the rows have come apart in {split:?}: {drift:?}"));
         }

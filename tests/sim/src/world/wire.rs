@@ -11,7 +11,7 @@ use prost::Message as _;
 use proto::v1;
 use scheduler::command::{Label, Token};
 use scheduler::dispatcher::{
-    Delivery, ExtendResult, HeldLease, Hello, Outcome, OutcomeResult, RetryHints, Verdict, WorkResult,
+    Delivery, ExtendResult, HeldLease, Hello, Outcome, OutcomeResult, OutcomeVerdict, RetryHints, WorkResult,
 };
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
@@ -186,7 +186,11 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
         },
         Some(Given::Retry(failure)) => {
             let after = failure.retry_after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
-            let hints = RetryHints { at_least: failure.at_least, at_once: false, no_effect: failure.no_effect };
+            let hints = RetryHints {
+                only_lengthens_backoff: failure.at_least,
+                needs_no_delay: false,
+                no_effect: failure.no_effect,
+            };
             WorkResult::Retry { error: failure.error, after: Delay::from_millis(after.as_millis() as u64), hints }
         }
         Some(Given::Fail(failure)) => WorkResult::Fail { error: failure.error },
@@ -197,15 +201,15 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
         Some(Given::Snooze(snooze)) => {
             let after = snooze.after.and_then(|after| Duration::try_from(after).ok()).unwrap_or_default();
             let hints = RetryHints {
-                at_least: snooze.cause() == v1::SnoozeCause::Throttled,
-                at_once: snooze.cause() == v1::SnoozeCause::Interrupted,
+                only_lengthens_backoff: snooze.cause() == v1::SnoozeCause::Throttled,
+                needs_no_delay: snooze.cause() == v1::SnoozeCause::Interrupted,
                 no_effect: snooze.no_effect,
             };
             WorkResult::Snooze { reason: snooze.reason, after: Delay::from_millis(after.as_millis() as u64), hints }
         }
         None => WorkResult::Fail { error: String::new() },
     };
-    let result = results::to_approval_decision(&outcome.id, result);
+    let result = results::convert_if_order_approval(&outcome.id, result);
     Ok(Outcome {
         sequence: outcome.sequence,
         lease: held(v1::HeldLease {
@@ -237,11 +241,11 @@ fn done(trigger: &str, result: Option<prost_types::Any>) -> Result<WorkResult, S
 #[must_use]
 pub fn result(result: OutcomeResult) -> v1::OutcomeResult {
     let (verdict, error) = match result.verdict {
-        Verdict::Accepted => (v1::OutcomeVerdict::Accepted, None),
-        Verdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
-        Verdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
-        Verdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
-        Verdict::Refused(refusal) => {
+        OutcomeVerdict::Accepted => (v1::OutcomeVerdict::Accepted, None),
+        OutcomeVerdict::AlreadyDecided => (v1::OutcomeVerdict::AlreadyDecided, None),
+        OutcomeVerdict::Superseded => (v1::OutcomeVerdict::Superseded, None),
+        OutcomeVerdict::NotFound => (v1::OutcomeVerdict::NotFound, None),
+        OutcomeVerdict::Refused(refusal) => {
             let code = Code::FailedPrecondition as i32;
             (v1::OutcomeVerdict::Error, Some(proto::RpcStatus { code, message: refusal.to_string(), details: vec![] }))
         }
@@ -298,8 +302,8 @@ pub fn said(reply: Reply) -> Result<Response, Error> {
 /// Converts the result of an abort into the response or error that its caller sees.
 pub fn aborted(result: OutcomeResult) -> Result<Response, Error> {
     match (result.verdict, result.receipt) {
-        (Verdict::NotFound, _) => Err(refused(&Refusal::NotFound)),
-        (Verdict::Refused(refusal), _) => Err(refused(&refusal)),
+        (OutcomeVerdict::NotFound, _) => Err(refused(&Refusal::NotFound)),
+        (OutcomeVerdict::Refused(refusal), _) => Err(refused(&refusal)),
         (_, Some(receipt)) => Ok(Response::Decided(Reply::Decided(receipt))),
         (verdict, None) => panic!("an abort has the verdict {verdict:?} and no receipt"),
     }

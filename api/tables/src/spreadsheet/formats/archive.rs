@@ -107,7 +107,7 @@ impl Read for Part<'_> {
         self.buffered_item_bytes += length;
         let counted = self
             .budget
-            .charge_unpacked(length)
+            .charge_uncompressed_bytes(length)
             .and_then(|()| check_buffered_item_size(self.buffered_item_bytes, "a text or tag"));
         counted.map_err(|error| io::Error::new(io::ErrorKind::QuotaExceeded, BudgetExceeded(error)))?;
         Ok(length)

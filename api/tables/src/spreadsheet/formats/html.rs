@@ -54,7 +54,9 @@ pub fn read(page: &str, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
                     chooser.finish_sheet(sheet)?;
                 }
             }
-            (_, Some((sheet, table))) if sheet.error.is_none() => sheet.error = table.visit(name, tag, sheet).err(),
+            (_, Some((sheet, table))) if sheet.error.is_none() => {
+                sheet.error = table.handle_tag(name, tag, sheet).err()
+            }
             _ => {}
         }
     }
@@ -121,7 +123,7 @@ struct OpenCell {
 }
 
 impl OpenTable {
-    fn visit(&mut self, name: &str, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), Message> {
+    fn handle_tag(&mut self, name: &str, tag: &str, sheet: &mut Sheet<'_>) -> Result<(), Message> {
         // End tags are optional.
         if matches!(name, "tr" | "td" | "th" | "/tr" | "/td" | "/th") {
             self.end_cell(sheet)?;

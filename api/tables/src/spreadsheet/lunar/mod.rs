@@ -142,7 +142,7 @@ impl LunarColumns {
     /// Fails unless the markers decide the calendar of every row. One unknown value rejects the whole table: if a
     /// column has a `2`, its `1` may not mean "yes" either.
     fn check(&self, rows: &[&Row]) -> Result<(), MarkerError> {
-        let mut has_calendar = is_lunar_header(&self.date_header)
+        let mut is_calendar_stated = is_lunar_header(&self.date_header)
             || rows.iter().any(|row| lunar_formats::parse_if_marked_lunar(row.cell(self.date_index)).is_some());
         let mut leap_marker = None;
         for marker in &self.markers {
@@ -173,7 +173,7 @@ impl LunarColumns {
                 );
                 return Err(MarkerError::new(marker, text));
             }
-            has_calendar |= matches!(marker.subject, MarkerSubject::Lunar | MarkerSubject::Calendar)
+            is_calendar_stated |= matches!(marker.subject, MarkerSubject::Lunar | MarkerSubject::Calendar)
                 || has_mark(Some(true))
                 || has_mark(Some(false));
             leap_marker = leap_marker.or(marks.iter().any(|mark| mark.is_leap.is_some()).then_some(marker));
@@ -182,7 +182,7 @@ impl LunarColumns {
             "it marks leap months, but nothing marks the dates as lunar: add a column 음력 with Y or N",
             "윤달 표시는 있는데 음력 표시가 없습니다. Y 또는 N을 적은 음력 열이 필요합니다.",
         );
-        leap_marker.filter(|_| !has_calendar).map_or(Ok(()), |marker| Err(MarkerError::new(marker, text)))
+        leap_marker.filter(|_| !is_calendar_stated).map_or(Ok(()), |marker| Err(MarkerError::new(marker, text)))
     }
 
     /// Returns the headers of the columns that are applied to the dates.
@@ -308,7 +308,7 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let has_dates = |column: &Column<F>| {
         column.field.is_none() && rows.iter().any(|row| cell::parse_date_and_time(row.cell(column.index), None).is_ok())
     };
-    let has_days = || {
+    let marker_has_dates = || {
         rows.iter()
             .any(|row| marker.parse_cell(row.cell(marker.index)).is_some_and(|mark| mark.lunar_month_and_day.is_some()))
     };
@@ -324,7 +324,7 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
     let is_send_date = ["due", "send", "발송", "예약", "전송"].iter().any(|word| date_name.contains(word));
 
     // Dates that are declared as solar have been converted already.
-    let is_converted = is_solar && !has_days() || names_other_date && (is_send_date || has_days());
+    let is_converted = is_solar && !marker_has_dates() || names_other_date && (is_send_date || marker_has_dates());
     if is_converted || marker.header_fit == HeaderFit::Poor && !is_date_personal {
         MarkerTarget::OtherColumn
     } else if marker.header_fit != HeaderFit::Good {

@@ -69,11 +69,12 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
     }
     let client = context.client.clone();
     let ownership = OrderIdOwnership::find(&client, &statement, &options.gift_prefix).await?;
-    let listed = &statement.payments;
-    let mut ledger_payments =
-        futures::stream::iter(listed.keys()).map(|id| ledger_payment(&client, id)).buffered(CONCURRENT_READS);
+    let provider_payments = &statement.payments;
+    let mut ledger_payments = futures::stream::iter(provider_payments.keys())
+        .map(|id| ledger_payment(&client, id))
+        .buffered(CONCURRENT_READS);
     let mut discrepancies = Vec::new();
-    for (id, at_provider) in listed {
+    for (id, at_provider) in provider_payments {
         let in_ledger = ledger_payments.try_next().await?.flatten();
         let if_missing = if in_ledger.is_some() { CAPTURE_MISSING } else { ownership.classify_unknown_capture(id) };
         let in_ledger = in_ledger.unwrap_or_default();
@@ -86,7 +87,7 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
                 if at_provider.captured == in_ledger.captured_won
                     && repair::was_refunded_manually(&client, &in_ledger).await? =>
             {
-                let won = input::number::grouped(in_ledger.refunded_won - at_provider.refunded);
+                let won = input::number::format_with_commas(in_ledger.refunded_won - at_provider.refunded);
                 print_note(context.out.format, &format!("{id}: {won} won were refunded by other means"));
                 None
             }
@@ -101,7 +102,7 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
         }));
     }
     discrepancies.sort_by_key(|discrepancy| discrepancy.name == FOREIGN_ORDER_ID.0);
-    print(context, &discrepancies, listed.len())?;
+    print(context, &discrepancies, provider_payments.len())?;
     Ok(if discrepancies.is_empty() { 0 } else { EXIT_PARTIAL })
 }
 
@@ -129,7 +130,7 @@ fn print(context: &mut Context, discrepancies: &[Discrepancy<'_>], payment_count
     }
     let mut table = Table::new(&["ORDER", "DIFFERENCE", "CAPTURED", "IN BOOKS", "REFUNDED", "IN BOOKS", "TO DO"]);
     for Discrepancy { id, name, advice, at_provider, in_ledger } in discrepancies {
-        let won = input::number::grouped;
+        let won = input::number::format_with_commas;
         table.add_row([
             escape_controls(id),
             (*name).into(),
@@ -242,7 +243,7 @@ async fn ledger_payment(client: &Client, id: &str) -> Result<Option<Payment>, Fa
 /// that the ledger lacks.
 fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Difference) -> Option<(Amounts, Difference)> {
     let at_provider = match at_provider {
-        ListedPayment::Complete(amounts) => amounts,
+        ListedPayment::FullHistory(amounts) => amounts,
         ListedPayment::RefundsOnly { won, is_full: true } => {
             let captured = won.max(in_ledger.captured_won);
             Amounts { captured, refunded: captured }

@@ -24,7 +24,7 @@ pub struct Amounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ListedPayment {
     /// The capture and all refunds.
-    Complete(Amounts),
+    FullHistory(Amounts),
     /// Refunds of a payment that was captured before the list starts. `is_full` means that nothing is left of it.
     RefundsOnly { won: u64, is_full: bool },
     /// A payment that is not in won and has not been refunded in full.
@@ -151,7 +151,7 @@ fn read_payments(table: &Table<StatementField>, refund_field: StatementField) ->
         sum.refunded = sum.refunded.saturating_add(refunded);
         Ok(())
     })?;
-    let payments = payments.into_iter().map(|(id, amounts)| (id, ListedPayment::Complete(amounts))).collect();
+    let payments = payments.into_iter().map(|(id, amounts)| (id, ListedPayment::FullHistory(amounts))).collect();
     Ok(Statement { payments, ..Statement::default() })
 }
 
@@ -176,7 +176,7 @@ fn parse_won(row: &Record<'_, StatementField>, field: StatementField) -> Result<
     // Spreadsheets show refunds with a minus.
     row.parse_field(field, "whole won, such as 4500 or 4,500", |text| {
         let text = if field == StatementField::Captured { text } else { text.trim_start_matches('-') };
-        input::number::parse_won(&tables::spreadsheet::cell::expand_scientific(text))
+        input::number::parse_won(&tables::spreadsheet::cell::expand_scientific_notation(text))
     })
 }
 
@@ -197,7 +197,7 @@ mod tests {
         ] {
             assert_eq!(
                 parse(text.as_bytes(), None).map(|statement| statement.payments),
-                Ok([("g".to_owned(), ListedPayment::Complete(Amounts { captured: 4_500, refunded: 500 }))].into()),
+                Ok([("g".to_owned(), ListedPayment::FullHistory(Amounts { captured: 4_500, refunded: 500 }))].into()),
                 "{text}"
             );
         }

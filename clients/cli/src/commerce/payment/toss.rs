@@ -46,7 +46,7 @@ async fn fetch_statement(toss: &Toss, since: SystemTime) -> Result<Statement, St
         })
         .buffer_unordered(CONCURRENT_QUERIES);
     while let Some((id, amounts)) = totals.try_next().await? {
-        statement.payments.insert(id, ListedPayment::Complete(amounts));
+        statement.payments.insert(id, ListedPayment::FullHistory(amounts));
     }
     Ok(statement)
 }

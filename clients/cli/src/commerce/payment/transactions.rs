@@ -80,9 +80,9 @@ fn to_payment(sum: &OrderTotals) -> ListedPayment {
             ListedPayment::RefundsOnly { won: refunded, is_full: sum.is_fully_refunded }
         }
         Amounts { captured, .. } if sum.is_fully_refunded => {
-            ListedPayment::Complete(Amounts { captured, refunded: captured })
+            ListedPayment::FullHistory(Amounts { captured, refunded: captured })
         }
-        amounts => ListedPayment::Complete(amounts),
+        amounts => ListedPayment::FullHistory(amounts),
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn transactions_add_up_to_a_payment() {
-        let whole = |captured, refunded| Some(ListedPayment::Complete(Amounts { captured, refunded }));
+        let whole = |captured, refunded| Some(ListedPayment::FullHistory(Amounts { captured, refunded }));
         let capture = ("a", "DONE", "KRW", 900.0);
         let part = ("b", "PARTIAL_CANCELED", "KRW", 200.0);
         let rest = ("c", "CANCELED", "KRW", 700.0);

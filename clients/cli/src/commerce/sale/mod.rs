@@ -163,12 +163,12 @@ async fn list(context: &mut Context, limit: usize) -> Result<u8, Failure> {
     });
     let (sales, has_more) = listing.await?;
     context.out.print_json_or_table("sales", &sales, view::table)?;
-    note_if_more(context, has_more);
+    print_note_if_truncated(context, has_more);
     Ok(0)
 }
 
 /// Prints a note if `--limit` may have left items out.
-fn note_if_more(context: &Context, has_more: bool) {
+fn print_note_if_truncated(context: &Context, has_more: bool) {
     if has_more {
         print_note(context.out.format, "there may be more: --limit 0 for all");
     }

@@ -90,7 +90,7 @@ pub(super) enum ExplicitSettings {
 pub(super) struct OmittedSetting {
     text: String,
     /// A sale that is in use loses this setting only after a confirmation.
-    pub(super) is_safeguard: bool,
+    pub(super) needs_confirmation_if_in_use: bool,
 }
 
 /// Returns the settings that `stored` has and `request` leaves out.
@@ -137,7 +137,7 @@ impl ExplicitSettings {
         }
         let option = option_for(path).filter(|_| matches!(self, ExplicitSettings::Options(_)));
         let option = option.map(|option| format!(" ({option})")).unwrap_or_default();
-        Some(OmittedSetting { text: format!("{omission}{option}"), is_safeguard })
+        Some(OmittedSetting { text: format!("{omission}{option}"), needs_confirmation_if_in_use: is_safeguard })
     }
 
     /// Returns whether the user wrote this setting explicitly, even if with its default value.
@@ -199,7 +199,7 @@ mod tests {
         let sale = |value: &Value| crate::common::json::to_message::<Sale>(value.clone()).expect("a sale");
         let found =
             find_omitted_settings(&sale(stored), &sale(file), &ExplicitSettings::File(file.clone())).expect("compared");
-        found.iter().map(|one| format!("{}{one}", if one.is_safeguard { "!" } else { "" })).collect()
+        found.iter().map(|one| format!("{}{one}", if one.needs_confirmation_if_in_use { "!" } else { "" })).collect()
     }
 
     #[test]

@@ -8,7 +8,7 @@ use proto::sale::v1::{
 use tables::events::to_english;
 pub(super) use tables::orders::{is_used, order_state};
 
-use super::{export, note_if_more, refund};
+use super::{export, print_note_if_truncated, refund};
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 use crate::common::paging::collect_pages;
@@ -333,7 +333,7 @@ async fn list(
     });
     let (orders, has_more) = listing.await?;
     context.out.print_json_or_table("orders", &orders, table)?;
-    note_if_more(context, has_more);
+    print_note_if_truncated(context, has_more);
     Ok(0)
 }
 

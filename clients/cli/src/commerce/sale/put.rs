@@ -53,7 +53,11 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let update_hint = "`bosingak sale update`, which changes only what it names";
     let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
     let expected_version = dropped.expected_version(expected, before.version);
-    if !dropped.is_confirmed && !yes && is_in_use(&before) && omitted.iter().any(|setting| setting.is_safeguard) {
+    if !dropped.is_confirmed
+        && !yes
+        && is_in_use(&before)
+        && omitted.iter().any(|setting| setting.needs_confirmation_if_in_use)
+    {
         let lost = omissions::join_with_commas(&omitted);
         let message = format!("the sale is in use, and this put leaves out {lost}; nothing was changed");
         let hint = format!("{update_hint}, or the same with --yes to remove them");
@@ -138,7 +142,11 @@ mod tests {
         ] {
             let (after, given) = parsed(new);
             let omitted = find_omitted_settings(&parsed(old).0, &after, &given).expect("compared");
-            let lost: Vec<_> = omitted.iter().filter(|setting| setting.is_safeguard).map(ToString::to_string).collect();
+            let lost: Vec<_> = omitted
+                .iter()
+                .filter(|setting| setting.needs_confirmation_if_in_use)
+                .map(ToString::to_string)
+                .collect();
             let is_expected = lost.iter().zip(expected).all(|(text, option)| text.contains(option));
             assert!(is_expected && lost.len() == expected.len(), "{old} -> {new}: {lost:?}");
         }

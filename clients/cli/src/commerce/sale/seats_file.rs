@@ -81,7 +81,7 @@ fn looks_like_totals_row(block: &SeatBlock, others: &[SeatBlock]) -> bool {
 }
 
 fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
-    let number = |field: SeatField, minimum: u32| {
+    let number_at_least = |field: SeatField, minimum: u32| {
         row.parse_field(field, "a whole number such as 20", |text| {
             let number = if text.is_empty() { 0 } else { u32::try_from(input::number::parse_whole(text)?).ok()? };
             (number >= minimum).then_some(number)
@@ -89,9 +89,9 @@ fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
     };
     Ok(SeatBlock {
         section: row.text(SeatField::Section)?.to_owned(),
-        rows: number(SeatField::Rows, 0)?,
-        seats_per_row: number(SeatField::SeatsPerRow, 1)?,
-        first_row: number(SeatField::FirstRow, 0)?,
+        rows: number_at_least(SeatField::Rows, 0)?,
+        seats_per_row: number_at_least(SeatField::SeatsPerRow, 1)?,
+        first_row: number_at_least(SeatField::FirstRow, 0)?,
     })
 }
 

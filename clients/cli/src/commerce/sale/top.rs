@@ -20,7 +20,7 @@ const OUTAGE_AFTER: Duration = Duration::from_secs(2);
 /// The width of the labels, including the space after them.
 const LABEL_WIDTH: usize = 13;
 /// The minimum width of an item's id, however narrow the terminal is.
-const ITEM_COLUMNS_MIN: usize = 8;
+const ITEM_ID_WIDTH_MIN: usize = 8;
 
 #[derive(clap::Args)]
 pub struct TopOptions {
@@ -172,11 +172,11 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
     let rates: Vec<String> =
         rates_per_second(before, sale, seconds).iter().rev().map(|(name, rate)| format!("{rate:.1} {name}")).collect();
     // An unknown payment is one that has begun, and whose outcome is not known.
-    let oldest =
+    let oldest_unknown_text =
         sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::format_relative(Some(since))));
-    let unknown = u64::from(sale.unknown_payments);
+    let unknown_payments = u64::from(sale.unknown_payments);
     let declined = sum_results(sale, |results| results.declined);
-    let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown);
+    let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown_payments);
     let sale_leader = sale_leader.map(|SaleLeader { partition, leader, payment_executors: executors }| {
         format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))
     });
@@ -190,7 +190,10 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
         ("LINE", sale.line.as_ref().map_or("none".to_owned(), super::line::format_user_counts)),
         (
             "PAYMENTS",
-            format!("{paying} in progress, {declined} declined, {unknown} unknown{}", oldest.unwrap_or_default()),
+            format!(
+                "{paying} in progress, {declined} declined, {unknown_payments} unknown{}",
+                oldest_unknown_text.unwrap_or_default()
+            ),
         ),
         ("CLUSTER", sale_leader.unwrap_or("the leader does not answer".to_owned())),
     ];
@@ -250,7 +253,7 @@ fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Ve
     };
     let id_columns = items.iter().map(|item| item.id.width()).max().unwrap_or(0);
     let excess = table(id_columns).iter().map(|line| line.width().saturating_sub(columns)).max().unwrap_or(0);
-    table(id_columns.saturating_sub(excess).max(ITEM_COLUMNS_MIN))
+    table(id_columns.saturating_sub(excess).max(ITEM_ID_WIDTH_MIN))
 }
 
 /// Estimates when an item sells out, at the rate since the previous poll.

@@ -11,7 +11,7 @@ use proto::sale::v1::{
 };
 
 use super::order::{self, grouped_code, seat_or_balance, voucher_state};
-use super::{note_if_more, settings};
+use super::{print_note_if_truncated, settings};
 use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_reused_id;
 use crate::common::paging::collect_pages;
@@ -195,7 +195,7 @@ async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<
         table.add_row([voucher_use.number.to_string(), at, voucher_use.shop, voucher_use.key_id, amount, returned]);
     }
     context.out.write_table(&table)?;
-    note_if_more(context, has_more);
+    print_note_if_truncated(context, has_more);
     Ok(())
 }
 
@@ -224,7 +224,7 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
         table.add_row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
     }
     context.out.write_table(&table)?;
-    note_if_more(context, has_more);
+    print_note_if_truncated(context, has_more);
     Ok(())
 }
 

@@ -90,8 +90,8 @@ impl Node {
             "localhost" => Ipv4Addr::LOCALHOST.into(),
             host => host.parse().unwrap_or(IpAddr::from(Ipv4Addr::UNSPECIFIED)),
         };
-        let admin = if ip.is_loopback() { ip } else { Ipv4Addr::LOCALHOST.into() };
-        [(ip, self.port), (ip, self.port + 1), (admin, self.port + 2)].map(SocketAddr::from)
+        let metrics_ip = if ip.is_loopback() { ip } else { Ipv4Addr::LOCALHOST.into() };
+        [(ip, self.port), (ip, self.port + 1), (metrics_ip, self.port + 2)].map(SocketAddr::from)
     }
 
     /// Returns whether `other` is a different node on the same host.

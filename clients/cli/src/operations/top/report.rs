@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use prost_types::Timestamp;
 use serde_json::{Value, json};
 
@@ -110,10 +110,10 @@ pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Fa
     let has_current_counts = snapshot.has_current_counts();
     let all_leaders_responded = snapshot.all_leaders_responded();
     sums.add_row([
-        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.pending))),
-        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.overdue))),
+        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.pending))),
+        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.overdue))),
         text_or_question_mark(all_leaders_responded, format_duration(snapshot.oldest_overdue_age())),
-        text_or_question_mark(has_current_counts, grouped(snapshot.sum(|partition| partition.dead_letters))),
+        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(|partition| partition.dead_letters))),
         text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.fired_per_s))),
         text_or_question_mark(has_current_counts, rate(snapshot.total_rate(|partition| partition.completed_per_s))),
         text_or_question_mark(all_leaders_responded, format_duration(snapshot.lateness.p50)),
@@ -127,8 +127,8 @@ pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Fa
             partition.term.to_string(),
             partition.applied_index.to_string(),
             text_or_question_mark(partition.is_from_leader, partition.lag.to_string()),
-            text_or_question_mark(partition.has_current_counts, grouped(partition.pending)),
-            text_or_question_mark(partition.has_current_counts, grouped(partition.overdue)),
+            text_or_question_mark(partition.has_current_counts, format_with_commas(partition.pending)),
+            text_or_question_mark(partition.has_current_counts, format_with_commas(partition.overdue)),
             partition.health.label(),
         ]);
     }
@@ -137,8 +137,8 @@ pub fn print_text(snapshot: &ClusterSnapshot, out: &mut Output) -> Result<(), Fa
         executors.add_row([
             executor.executor.clone(),
             executor.partition_count.to_string(),
-            grouped(executor.in_flight),
-            grouped(executor.credit),
+            format_with_commas(executor.in_flight),
+            format_with_commas(executor.credit),
             executor.topics.iter().cloned().collect::<Vec<_>>().join(","),
         ]);
     }

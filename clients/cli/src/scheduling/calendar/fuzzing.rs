@@ -1,6 +1,6 @@
 //! Feeds random files to the readers of calendars. These run only as tests, because libFuzzer needs a library crate.
 //!
-//! `fuzz::sweep` runs a target on `rounds` inputs that it generates from the valid examples.
+//! `fuzz::sweep` runs a target on `input_count` inputs that it generates from the valid examples.
 
 use fuzz::Target;
 
@@ -49,7 +49,7 @@ fn any_icalendar_file_is_read_or_rejected() {
          BEGIN:VEVENT|UID:a|RECURRENCE-ID:20290502T150000Z|DTSTART:20290504",
         "DTSTART:20271125|RRULE:FREQ=MONTHLY;BYDAY=4TH;UNTIL=20280301T145959Z|DESCRIPTION:Public holiday",
     ];
-    let target = Target::new("cli-icalendar", check_event).rounds(4_000).allocates(ALLOCATED_MAX);
+    let target = Target::new("cli-icalendar", check_event).input_count(4_000).allocated_bytes_max(ALLOCATED_MAX);
     fuzz::sweep(&target, &valid.map(|event| event.replace('|', "\r\n").into_bytes()));
 }
 
@@ -62,5 +62,8 @@ fn any_calendar_table_is_read_or_rejected() {
     ];
     let target =
         Target::new("cli-calendar-table", |input| check(table::read(input, None, &[], DateNotation::default())));
-    fuzz::sweep(&target.rounds(1_500).allocates(ALLOCATED_MAX), &valid.map(|text| text.as_bytes().to_vec()));
+    fuzz::sweep(
+        &target.input_count(1_500).allocated_bytes_max(ALLOCATED_MAX),
+        &valid.map(|text| text.as_bytes().to_vec()),
+    );
 }

@@ -30,13 +30,13 @@ impl TriggerIds {
             [dash] if dash == "-" => read_ids_from_stdin()?,
             ids => ids.to_vec(),
         };
-        check_expected_needs_single_id(&ids, self.expected)?;
+        require_one_id_if_generation_given(&ids, self.expected)?;
         Ok(ids)
     }
 }
 
 /// Rejects `--expected`, the generation that the trigger must have, unless there is exactly one id. 0 means unset.
-pub fn check_expected_needs_single_id(ids: &[String], expected: u64) -> Result<(), Failure> {
+pub fn require_one_id_if_generation_given(ids: &[String], expected: u64) -> Result<(), Failure> {
     match (expected, ids.len()) {
         (0, _) | (_, 1) => Ok(()),
         _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),

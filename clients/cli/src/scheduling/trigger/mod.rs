@@ -23,7 +23,7 @@ use crate::common::table::escape_controls;
 use crate::common::when::WhenOptions;
 use crate::common::{Context, duration, timestamp};
 
-pub use batch::{BatchResults, check_expected_needs_single_id};
+pub use batch::{BatchResults, require_one_id_if_generation_given};
 
 #[derive(Subcommand)]
 pub enum TriggerSubcommand {

@@ -22,10 +22,10 @@ pub struct WaitOptions {
 
 /// Runs the command, and returns the exit code.
 pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: WaitOptions) -> Result<u8, Failure> {
-    let shown_id = escape_controls(&id);
+    let escaped_id = escape_controls(&id);
     let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, wait_max).await {
         Err(Error::TimedOut { after }) if after == wait_max => {
-            let failure = Failure::error(format!("{shown_id} has not ended within {}", duration::format(wait_max)));
+            let failure = Failure::error(format!("{escaped_id} has not ended within {}", duration::format(wait_max)));
             return Err(failure
                 .with_exit_code(EXIT_UNAVAILABLE)
                 .with_default_hint("a longer --for, or `bosingak trigger explain ID`"));
@@ -41,12 +41,12 @@ pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: W
     }
     if trigger.state() != TriggerState::Completed {
         let cause = if trigger.last_error.is_empty() { String::new() } else { format!(": {}", trigger.last_error) };
-        return Err(Failure::error(format!("{shown_id} is {}{}", format_state(&trigger), escape_controls(&cause)))
+        return Err(Failure::error(format!("{escaped_id} is {}{}", format_state(&trigger), escape_controls(&cause)))
             .with_exit_code(EXIT_CONFLICT));
     }
     if trigger.unreadable {
         return Err(Failure::error(format!(
-            "{shown_id} is COMPLETED, but its output is sealed, and the key is missing"
+            "{escaped_id} is COMPLETED, but its output is sealed, and the key is missing"
         )));
     }
     Ok(0)

@@ -265,8 +265,8 @@ impl SendGift {
                     }
                 }
                 // Only a channel that cannot be queried may still have a message that the cluster has forgotten.
-                granted.resumed =
-                    lost_sends.resumed || !self.messengers.for_lookup(channel).is_some_and(Messenger::supports_lookup);
+                granted.resumed = lost_sends.resumed
+                    || !self.messengers.provider_for_lookup(channel).is_some_and(Messenger::supports_lookup);
             }
             let deadline = requested_at + turns::turn_lifetime(self.listing_delay);
             let grant =
@@ -380,7 +380,7 @@ impl SendGift {
         let channel = grant.response.channel();
         let not_configured = ChannelResult::Rejected(rejection(channel, "NOT_CONFIGURED"));
         let Some(to) = to.filter(|_| grant.response.resumed) else { return not_configured };
-        if let Some(provider) = self.messengers.for_lookup(channel) {
+        if let Some(provider) = self.messengers.provider_for_lookup(channel) {
             return self.build_turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(not_configured);
         }
         let error = format!("sending began on {channel:?}, for which this executor has no provider");

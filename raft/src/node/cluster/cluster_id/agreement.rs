@@ -20,7 +20,7 @@ use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
 use crate::wire::AdminReply;
-use crate::wire::admin_reply::Result as Kind;
+use crate::wire::admin_reply::Result as AdminResult;
 use crate::wire::admin_request::Action;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -46,7 +46,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 
 async fn fetch_id_from_leader(node: &Arc<NodeInner>) -> Option<u64> {
     let reply = request_partition_zero_view(node, &node.groups[0].leader()?.into()).await?;
-    reply.cluster_id.filter(|id| *id != 0 && reply.has_result(Kind::Ok))
+    reply.cluster_id.filter(|id| *id != 0 && reply.has_result(AdminResult::Ok))
 }
 
 async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {

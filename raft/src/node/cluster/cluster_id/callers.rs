@@ -83,8 +83,10 @@ impl NodeInner {
     }
 
     fn is_known_node(&self, node: u64) -> bool {
-        let is_founder = self.initial_members.read().iter().any(|founder| founder.node == node);
-        is_founder || self.cluster_id.locally_known_member(node).is_some() || self.identity.has_heard_from_node(node)
+        let is_initial_member = self.initial_members.read().iter().any(|founder| founder.node == node);
+        is_initial_member
+            || self.cluster_id.locally_known_member(node).is_some()
+            || self.identity.has_heard_from_node(node)
     }
 
     fn is_initial_member(&self) -> bool {

@@ -37,7 +37,7 @@ impl FromRequest<PageState> for SubmittedForm {
         let is_form = content_type.eq_ignore_ascii_case("application/x-www-form-urlencoded");
         let body = Bytes::from_request(request, state).await.ok().filter(|_| is_form);
         let form = body.and_then(|body| serde_html_form::from_bytes(&body).ok());
-        form.ok_or_else(|| super::failure_response(state.seller(), language, Failure::BadRequest))
+        form.ok_or_else(|| super::failure_response(state.seller_name(), language, Failure::BadRequest))
     }
 }
 
@@ -125,7 +125,7 @@ fn render_form(
     visit.respond(pages::render_transfer_form(&TransferView {
         token: visit.link_segment.clone(),
         base_url: visit.base_path.clone(),
-        seller: visit.seller.clone(),
+        seller: visit.seller_name.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce.clone(),
@@ -170,7 +170,7 @@ pub(super) async fn review_transfer(
     visit.respond(pages::render_transfer_confirmation(&ConfirmView {
         token: visit.link_segment.clone(),
         base_url: visit.base_path.clone(),
-        seller: visit.seller.clone(),
+        seller: visit.seller_name.clone(),
         language: visit.language,
         product: view::product(opened.gift.as_ref()),
         nonce: opened.nonce,

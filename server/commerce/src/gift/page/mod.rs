@@ -96,7 +96,7 @@ async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next
             }
             let retry_after_s = u32::try_from(wait.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX).max(1);
             return failure_response(
-                pages.seller(),
+                pages.seller_name(),
                 language(request.uri(), headers),
                 Failure::TooManyRequests { retry_after_s },
             );
@@ -111,7 +111,7 @@ struct PageRequest {
     link_segment: String,
     /// The prefix of the URLs in the response.
     base_path: String,
-    seller: String,
+    seller_name: String,
     language: Language,
 }
 
@@ -125,7 +125,7 @@ impl PageRequest {
     }
 
     fn failure_page(&self, why: Failure) -> Response {
-        failure_response(&self.seller, self.language, why)
+        failure_response(&self.seller_name, self.language, why)
     }
 
     /// Redirects to the gift's page.
@@ -172,10 +172,10 @@ impl FromRequestParts<PageState> for PageRequest {
             Some(link) => Ok(PageRequest {
                 link_segment: link,
                 base_path: paths::relative_base_url(parts.uri.path()),
-                seller: state.seller().to_owned(),
+                seller_name: state.seller_name().to_owned(),
                 language,
             }),
-            None => Err(failure_response(state.seller(), language, Failure::NotFound)),
+            None => Err(failure_response(state.seller_name(), language, Failure::NotFound)),
         }
     }
 }
@@ -205,13 +205,15 @@ fn failure_response(seller: &str, language: Language, why: Failure) -> Response 
 /// Responds to an unsupported method with an error page, status 405 and `Allow`. This happens, for example, when a user
 /// reopens the URL of a POST.
 async fn method_not_allowed(State(state): State<PageState>, uri: Uri, headers: HeaderMap) -> Response {
-    let page =
-        Page { status: 405, ..pages::render_failure(state.seller(), language(&uri, &headers), Failure::BadRequest) };
+    let page = Page {
+        status: 405,
+        ..pages::render_failure(state.seller_name(), language(&uri, &headers), Failure::BadRequest)
+    };
     page_to_response(page)
 }
 
 impl PageState {
-    fn seller(&self) -> &str {
+    fn seller_name(&self) -> &str {
         &self.gifts.node.config().seller_name
     }
 

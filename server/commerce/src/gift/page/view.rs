@@ -16,20 +16,20 @@ const DEFAULT_ZONE: &str = "Asia/Seoul";
 const NO_NONCE: &str = "-";
 
 /// Returns the recipient's view of a gift.
-pub(super) fn gift(visit: &PageRequest, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
+pub(super) fn gift(request: &PageRequest, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
     let state = page_state(&opened);
     let nonce = if opened.nonce.is_empty() { NO_NONCE.to_owned() } else { opened.nonce };
     let gift = opened.gift.unwrap_or_default();
     let zone = gift.recipient.as_ref().map(|recipient| recipient.time_zone.clone());
     GiftView {
-        token: visit.link_segment.clone(),
-        base_url: visit.base_path.clone(),
-        seller: visit.seller.clone(),
-        language: visit.language,
+        token: request.link_segment.clone(),
+        base_url: request.base_path.clone(),
+        seller: request.seller_name.clone(),
+        language: request.language,
         zone: zone.filter(|zone| !zone.is_empty()).unwrap_or_else(|| DEFAULT_ZONE.to_owned()),
         now: opened.now.as_ref().map_or(0, millis),
         product: product(Some(&gift)),
-        sender_name: gift.sender.map(|sender| sender_name(&sender.name, visit.language)).unwrap_or_default(),
+        sender_name: gift.sender.map(|sender| sender_name(&sender.name, request.language)).unwrap_or_default(),
         // This name is for the link preview in chat apps, which a whole chat room sees. It is left out, because a given
         // name cannot be separated from a full name reliably.
         sender_given_name: None,
@@ -112,7 +112,7 @@ mod tests {
         let visit = PageRequest {
             link_segment: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
             base_path: "./".into(),
-            seller: String::new(),
+            seller_name: String::new(),
             language: Language::English,
         };
         gift(&visit, opened, None)

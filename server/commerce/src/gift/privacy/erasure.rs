@@ -2,7 +2,7 @@
 //! partitions one after the other. A step is one request to a partition's leader, which searches and erases one page of
 //! its gifts.
 
-use domain::gift::{Privacy, PrivacyAction, PrivacyCommand};
+use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 use node::call::Call;
 use node::error::Error;
 use node::validate::Violations;
@@ -80,7 +80,7 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
             }
             let command = PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) };
             // `false` means that a gift has changed since it was read, so the same page is requested again.
-            if !partition.commit_business_command::<Privacy>(namespace, command).await?.answer {
+            if !partition.commit_business_command::<GiftPrivacyBusiness>(namespace, command).await?.answer {
                 return Ok(v1::EraseGiftDataStepResponse { next: Some(message.after), ..Default::default() });
             }
         }

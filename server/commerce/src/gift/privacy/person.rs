@@ -1,6 +1,6 @@
 //! Parses the person whose data is to be erased or searched for.
 
-use domain::gift::PersonToErase;
+use domain::gift::PersonIdentifier;
 use input::text::normalize_ascii;
 use node::error::Error;
 use proto::gift::v1;
@@ -11,7 +11,7 @@ use crate::gift::KakaoDirectory;
 pub(crate) fn parse_person_to_erase(
     request: &v1::EraseGiftDataRequest,
     directory: &KakaoDirectory,
-) -> Result<PersonToErase, Error> {
+) -> Result<PersonIdentifier, Error> {
     match (
         request.sender_id.as_str(),
         normalize_ascii(&request.recipient_address).as_str(),
@@ -22,26 +22,26 @@ pub(crate) fn parse_person_to_erase(
         }
         (sender, "", "") => {
             domain::check_user_id("sender_id", sender).map_err(node::error::invalid_field_from_refusal)?;
-            Ok(PersonToErase::Id(sender.to_owned()))
+            Ok(PersonIdentifier::Id(sender.to_owned()))
         }
         ("", address, "") => parse_address(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
         // The directory maps a KakaoTalk user id to the address to which messages are sent.
-        ("", "", id) => Ok(PersonToErase::Kakao(id.to_owned(), directory.resolve(id).ok())),
+        ("", "", id) => Ok(PersonIdentifier::Kakao(id.to_owned(), directory.resolve(id).ok())),
         _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
     }
 }
 
 /// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
-pub(crate) fn parse_address(text: &str) -> Option<PersonToErase> {
+pub(crate) fn parse_address(text: &str) -> Option<PersonIdentifier> {
     let in_brackets = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = in_brackets.map_or(text, |(_, address)| address).trim().to_ascii_lowercase();
     if let Some((local, host)) = address.trim_start_matches("mailto:").split_once('@') {
         let is_single_address = text.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<', '>']);
         return (is_single_address && !local.is_empty() && host.contains('.'))
-            .then(|| PersonToErase::Email(format!("{local}@{host}")));
+            .then(|| PersonIdentifier::Email(format!("{local}@{host}")));
     }
-    parse_search_phone(&address).map(PersonToErase::Phone)
+    parse_search_phone(&address).map(PersonIdentifier::Phone)
 }
 
 /// Parses a phone number that is searched for, and returns it in E.164. It also accepts a number from a spreadsheet
@@ -56,7 +56,7 @@ mod tests {
 
     use super::*;
 
-    fn by_address(text: &str) -> Result<PersonToErase, Error> {
+    fn by_address(text: &str) -> Result<PersonIdentifier, Error> {
         parse_person_to_erase(
             &v1::EraseGiftDataRequest { recipient_address: text.into(), ..Default::default() },
             &KakaoDirectory::default(),

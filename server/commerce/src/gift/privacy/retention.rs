@@ -5,7 +5,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
-use domain::gift::{self, DELETE_GIFTS_MAX, DeleteGifts, GiftToDelete, Privacy, PrivacyAction, PrivacyCommand};
+use domain::gift::{
+    self, DELETE_GIFTS_MAX, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, PrivacyAction, PrivacyCommand,
+};
 use domain::ledger::Day;
 use node::call::Call;
 use node::error::Error;
@@ -25,7 +27,7 @@ const THROTTLE_PAUSE: Duration = Duration::from_millis(20);
 const ROWS_PER_READ: usize = 1_000;
 /// Gifts are deleted once this many are found. Batches are large, because one with a transferred gift costs a scan of
 /// the whole index of links (the recipients' secret URLs).
-const BATCH_GIFTS: usize = 50_000;
+const GIFTS_PER_BATCH: usize = 50_000;
 /// The hours of the Korean day in which passes run. Most gifts are sent, and all expire, at midnight.
 const DELETION_HOURS: Range<u64> = 2..23;
 
@@ -49,7 +51,7 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
     ) -> Result<v1::SetGiftRetentionResponse, Error> {
         let command = PrivacyCommand { kind: Some(PrivacyAction::SetRetention(message.keep_days)) };
         // An operator must be able to stop deletions while a disk is full.
-        leader.replica.commit_even_if_disk_low::<Privacy>(leader.namespace, command).await?;
+        leader.replica.commit_even_if_disk_low::<GiftPrivacyBusiness>(leader.namespace, command).await?;
         Ok(v1::SetGiftRetentionResponse { keep_days: message.keep_days })
     }
 }
@@ -70,7 +72,7 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
             if last_passes.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
-            match (DeletionPass { handler: &handler, partition: &partition, namespace: &namespace, keep_days })
+            match (DeletionPass { handler: &handler, replica: &partition, namespace: &namespace, keep_days })
                 .run()
                 .await
             {
@@ -89,8 +91,8 @@ pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     }
 }
 
-fn may_delete_now(partition: &Replica) -> bool {
-    partition.proposer().is_leading() && is_deletion_hour(partition.current_time())
+fn may_delete_now(replica: &Replica) -> bool {
+    replica.proposer().is_leading() && is_deletion_hour(replica.current_time())
 }
 
 fn is_deletion_hour(now: Timestamp) -> bool {
@@ -113,20 +115,20 @@ impl From<Error> for PassAborted {
 /// One pass over the gifts of a namespace in a partition.
 struct DeletionPass<'a> {
     handler: &'a GiftHandler,
-    partition: &'a Replica,
+    replica: &'a Replica,
     namespace: &'a str,
     keep_days: u32,
 }
 
 impl DeletionPass<'_> {
     async fn run(&self) -> Result<(), PassAborted> {
-        let DeletionPass { partition, namespace, keep_days, .. } = *self;
+        let DeletionPass { replica: partition, namespace, keep_days, .. } = *self;
         partition.read_barrier().await?;
         let mut after = String::new();
         let mut ids = Vec::new();
         let mut transferred = BTreeSet::new();
         loop {
-            self.pause().await?;
+            self.throttle_or_interrupt().await?;
             let now = partition.current_time();
             let gifts = partition.read_local(|rows| gift::list(rows, namespace, &after, ROWS_PER_READ))?;
             let next = gifts.get(ROWS_PER_READ - 1).map(|last| last.id.clone());
@@ -136,7 +138,7 @@ impl DeletionPass<'_> {
                 }
                 ids.push(gift.id);
             }
-            if !ids.is_empty() && (next.is_none() || ids.len() >= BATCH_GIFTS) {
+            if !ids.is_empty() && (next.is_none() || ids.len() >= GIFTS_PER_BATCH) {
                 let links = self.find_pre_transfer_links(&std::mem::take(&mut transferred)).await?;
                 self.delete(std::mem::take(&mut ids), links).await?;
             }
@@ -154,8 +156,8 @@ impl DeletionPass<'_> {
         let mut links = BTreeMap::new();
         let mut next = Some(Bytes::new());
         while let Some(after) = next.filter(|_| links.len() < transferred.len()) {
-            self.pause().await?;
-            let (page, last) = self.partition.read_local(|rows| {
+            self.throttle_or_interrupt().await?;
+            let (page, last) = self.replica.read_local(|rows| {
                 gift::scan_pre_transfer_links(rows, self.namespace, transferred, &after, ROWS_PER_READ)
             })?;
             links.extend(page.into_iter().map(|old| (old.id, old.pre_transfer_link_hash)));
@@ -165,19 +167,19 @@ impl DeletionPass<'_> {
     }
 
     async fn delete(&self, ids: Vec<String>, mut links: BTreeMap<String, Bytes>) -> Result<(), PassAborted> {
-        let DeletionPass { partition, namespace, keep_days, .. } = *self;
+        let DeletionPass { replica: partition, namespace, keep_days, .. } = *self;
         for chunk in ids.chunks(DELETE_GIFTS_MAX) {
-            let old = |id: &String| GiftToDelete {
+            let gift_to_delete = |id: &String| GiftToDelete {
                 id: id.clone(),
                 pre_transfer_link_hash: links.remove(id).unwrap_or_default(),
             };
-            let delete = DeleteGifts { keep_days, gifts: chunk.iter().map(old).collect() };
+            let delete = DeleteGifts { keep_days, gifts: chunk.iter().map(gift_to_delete).collect() };
             let command = PrivacyCommand { kind: Some(PrivacyAction::Delete(delete)) };
             // A command deletes a limited number of rows, and responds with `true` when the chunk is done.
             loop {
-                self.pause().await?;
+                self.throttle_or_interrupt().await?;
                 self.confirm_retention().await?;
-                if partition.commit_business_command::<Privacy>(namespace, command.clone()).await?.answer {
+                if partition.commit_business_command::<GiftPrivacyBusiness>(namespace, command.clone()).await?.answer {
                     break;
                 }
             }
@@ -196,9 +198,9 @@ impl DeletionPass<'_> {
         if current.keep_days == self.keep_days { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 
-    async fn pause(&self) -> Result<(), PassAborted> {
+    async fn throttle_or_interrupt(&self) -> Result<(), PassAborted> {
         tokio::time::sleep(THROTTLE_PAUSE).await;
-        if may_delete_now(self.partition) { Ok(()) } else { Err(PassAborted::Interrupted) }
+        if may_delete_now(self.replica) { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 }
 

@@ -50,7 +50,7 @@ impl GiftHandler {
         };
         let gift = stored.ok_or_else(|| not_found(partition.number(), "gift"))?;
         let skipped_channels = turn_request::channels_to_skip(&message, &gift);
-        if let Some(channel) = turn_request::busy_channel(&message, &gift, &skipped_channels) {
+        if let Some(channel) = turn_request::next_channel_if_unavailable(&message, &gift, &skipped_channels) {
             let channel = convert::channel_to_proto(channel).into();
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
@@ -86,7 +86,7 @@ impl GiftHandler {
             });
             partition.commit(namespace, command)
         };
-        let reply = collisions::retry(attempt).await?;
+        let reply = collisions::retry_with_new_secret(attempt).await?;
         let turn = reply.turn.unwrap_or_default();
         let gift = reply.gift.unwrap_or_default();
         // `over` means that nothing is left to send, and `later` that the executor must try again later.

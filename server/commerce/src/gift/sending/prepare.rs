@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use domain::gift::prepared::{self, GIFTS_MAX, Preparation, Prepare};
+use domain::gift::prepared::{self, BATCH_GIFTS_MAX, Prepare, PreparedGiftBusiness};
 use domain::triggers::GIFT_SEND_TOPIC;
 use node::Node;
 use node::error::Error;
@@ -84,8 +84,8 @@ async fn prepare_minute(
     while replica.current_time() < minute && replica.proposer().is_leading() {
         let started = Instant::now();
         let now = replica.current_time();
-        let page =
-            replica.read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, GIFTS_MAX))?;
+        let page = replica
+            .read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, BATCH_GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
         // 1 is the first attempt to derive secrets that no other gift has.
         let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.feature_level_for_writes(), 1));
@@ -94,7 +94,10 @@ async fn prepare_minute(
         if !prepare.is_empty() {
             count += prepare.len();
             replica
-                .commit_business_command::<Preparation>(namespace, prepared::Command { prepare, ..Default::default() })
+                .commit_business_command::<PreparedGiftBusiness>(
+                    namespace,
+                    prepared::Command { gifts_to_prepare: prepare, ..Default::default() },
+                )
                 .await?;
         }
         *from = last.next();

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::gift::prepared::{self, Preparation, UnsettledGift};
+use domain::gift::prepared::{self, PreparedGiftBusiness, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::clock::sleep_until_aligned_tick;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-const BATCH_GIFTS: usize = 50;
+const GIFTS_PER_BATCH: usize = 50;
 /// The longest wait for the batches of other partitions. One of those may have lost its majority.
 const BATCH_WAIT_MAX: Duration = Duration::from_secs(1);
 /// A burst, in which many gifts are sent, counts as running for this long after a send attempt.
@@ -78,7 +78,7 @@ async fn settle_waiting_gifts(
     let mut from = *settled_below;
     let mut last_rejection = None;
     loop {
-        let waiting = replica.point_read_local(|rows| prepared::list_unsettled(rows, from, BATCH_GIFTS))?;
+        let waiting = replica.point_read_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
         let Some((last, _)) = waiting.last() else { break };
         from = last + 1;
         let gifts = waiting.into_iter().map(|(_, gift)| gift).collect();
@@ -110,10 +110,12 @@ async fn settle_batch(replica: &Replica, mut batch: Vec<UnsettledGift>) -> Resul
 
 /// Settles gifts of one namespace. The inner error is a rejection, for example because no further topic can be created.
 async fn settle(replica: &Replica, gifts: &[UnsettledGift]) -> Result<Result<(), Error>, Error> {
-    let command =
-        prepared::Command { settle: gifts.iter().map(|one| one.gift_id.clone()).collect(), ..Default::default() };
+    let command = prepared::Command {
+        gift_ids_to_settle: gifts.iter().map(|one| one.gift_id.clone()).collect(),
+        ..Default::default()
+    };
     // The recipients have these gifts already, so a full disk must not keep them from expiring and being refunded.
-    match replica.commit_even_if_disk_low::<Preparation>(&gifts[0].namespace, command).await {
+    match replica.commit_even_if_disk_low::<PreparedGiftBusiness>(&gifts[0].namespace, command).await {
         Err(error @ Error::Domain { .. }) => Ok(Err(error)),
         answer => answer.map(|_| Ok(())),
     }

@@ -38,18 +38,22 @@ fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
 
 /// Returns the gift's next channel if the executor cannot send on it now: it has no capacity there, or it has no
 /// provider and leaves the gift to other executors. A stale `gift` can only postpone the turn.
-pub(crate) fn busy_channel(request: &BeginSendRequest, gift: &Gift, skipped_channels: &[Channel]) -> Option<Channel> {
-    let round = gift.send_progress.as_ref().map_or(1, |sending| sending.round);
-    let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && round == request.round;
+pub(crate) fn next_channel_if_unavailable(
+    request: &BeginSendRequest,
+    gift: &Gift,
+    skipped_channels: &[Channel],
+) -> Option<Channel> {
+    let retry_round = gift.send_progress.as_ref().map_or(1, |sending| sending.round);
+    let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && retry_round == request.round;
     // A provider's rejections must reach the log, because they end the previous turn.
     if !request.rejected.is_empty() || !gets_turn {
         return None;
     }
     if request.leave_to_others
-        && let NextChannel { channel: None, skipped_channels: passed_over } =
+        && let NextChannel { channel: None, skipped_channels: channels_without_provider } =
             gift.next_channel(&unconfigured_channels(request))
     {
-        return passed_over.first().copied();
+        return channels_without_provider.first().copied();
     }
     let channel = gift.next_channel(skipped_channels).channel?;
     request.busy.iter().any(|busy| channel_from_proto(*busy) == channel).then_some(channel)

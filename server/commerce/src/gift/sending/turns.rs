@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::gift::prepared::{self, BeginFirstTurn, Preparation};
+use domain::gift::prepared::{self, BeginFirstTurn, PreparedGiftBusiness};
 use domain::gift::{self, Gift, GiftSecrets, SendProgress};
 use futures::future::join_all;
 use node::call::Call;
@@ -19,11 +19,11 @@ use super::turn_request;
 use crate::gift::GiftHandler;
 
 /// The maximum number of send attempts that one batch may start.
-const BATCH_ITEMS_MAX: usize = prepared::GIFTS_MAX;
+const BATCH_ITEMS_MAX: usize = prepared::BATCH_GIFTS_MAX;
 
 /// The items of a batch that belong to one namespace in a partition that this node leads, with their indexes.
 struct LocalItems {
-    partition: Replica,
+    replica: Replica,
     namespace: String,
     items: Vec<(usize, BeginSendRequest)>,
 }
@@ -41,7 +41,7 @@ impl LeaderHandler<BeginSendRequest> for GiftHandler {
     ) -> Result<BeginSendResponse, Error> {
         let partition = leader.replica.clone();
         let namespace = leader.namespace.to_owned();
-        let mut group = LocalItems { partition, namespace, items: vec![(0, message)] };
+        let mut group = LocalItems { replica: partition, namespace, items: vec![(0, message)] };
         let mut gifts = read_gifts(&group);
         if let Some((_, response)) = self.begin_prepared_turns(&group, &mut gifts).await.remove(0) {
             return response;
@@ -89,7 +89,10 @@ impl GiftHandler {
             match location.and_then(|(namespace, partition)| Some((namespace, partition.replica_if_leader()?))) {
                 Some((namespace, partition)) => {
                     let group = groups.entry((partition.number(), namespace.clone()));
-                    group.or_insert(LocalItems { partition, namespace, items: Vec::new() }).items.push((index, item));
+                    group
+                        .or_insert(LocalItems { replica: partition, namespace, items: Vec::new() })
+                        .items
+                        .push((index, item));
                 }
                 None => remote_items.push((index, item)),
             }
@@ -132,7 +135,7 @@ impl GiftHandler {
         gifts: &mut [Option<GiftWithSecrets>],
     ) -> Vec<Option<(usize, Result<BeginSendResponse, Error>)>> {
         let mut results: Vec<_> = group.items.iter().map(|_| None).collect();
-        let mut begin = Vec::new();
+        let mut turns_to_begin = Vec::new();
         let mut requested = Vec::new();
         for (index, (stored, (_, item))) in gifts.iter().zip(&group.items).enumerate() {
             let Some((gift, Some(secrets))) = stored else { continue };
@@ -141,12 +144,12 @@ impl GiftHandler {
             // `begin_turn` handles all other cases. It also replaces a link that was prepared with another gift key.
             if let Some(channel) = next.channel
                 && turn_request::check_list_lengths(item).is_ok()
-                && turn_request::busy_channel(item, gift, &skipped_channels).is_none()
+                && turn_request::next_channel_if_unavailable(item, gift, &skipped_channels).is_none()
                 && let Ok(link) = self.link_url(&group.namespace, &gift.id, Some(secrets))
-                && let Ok(expiry) = self.expiry_times(&group.partition, gift)
+                && let Ok(expiry) = self.expiry_times(&group.replica, gift)
             {
                 requested.push((index, expiry.expires_at, link));
-                begin.push(BeginFirstTurn {
+                turns_to_begin.push(BeginFirstTurn {
                     gift_id: gift.id.clone(),
                     expected_version: gift.version,
                     nonce: item.nonce,
@@ -158,13 +161,13 @@ impl GiftHandler {
                 });
             }
         }
-        if begin.is_empty() {
+        if turns_to_begin.is_empty() {
             return results;
         }
         self.settlement_pacer.record_send_attempt();
-        let command = prepared::Command { begin, ..Default::default() };
+        let command = prepared::Command { turns_to_begin, ..Default::default() };
         // If the outcome is unknown, `begin_turn` resumes any turn that has begun.
-        let outcome = group.partition.commit_business_command::<Preparation>(&group.namespace, command).await;
+        let outcome = group.replica.commit_business_command::<PreparedGiftBusiness>(&group.namespace, command).await;
         for grant in outcome.map(|outcome| outcome.answer.granted).unwrap_or_default() {
             let Some((index, expires_at, link)) = requested.get_mut(grant.request_index as usize) else { continue };
             // If the gift was prepared again since it was read, `begin_turn` resumes the turn with the new link.
@@ -183,13 +186,13 @@ impl GiftHandler {
 /// Reads the gift of each item from the local replica. An element is `None` if that fails; `begin_turn` then reports
 /// the reason.
 fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
-    let gifts = group.partition.point_read_local(|rows| {
+    let gifts = group.replica.point_read_local(|rows| {
         let read_one = |(_, item): &(usize, BeginSendRequest)| {
             // `round` is the retry round, counted from 1. `turn` and `rejected` report the channels that rejected the
             // gift in an earlier turn.
-            let is_first = item.round == 1 && item.turn == 0 && item.rejected.is_empty();
+            let is_first_turn = item.round == 1 && item.turn == 0 && item.rejected.is_empty();
             let stored = gift::get_with_prepared_secrets(rows, &group.namespace, &item.gift_id)?;
-            Ok(stored.map(|(gift, secrets)| (Box::new(gift), secrets.filter(|_| is_first))))
+            Ok(stored.map(|(gift, secrets)| (Box::new(gift), secrets.filter(|_| is_first_turn))))
         };
         group.items.iter().map(read_one).collect()
     });

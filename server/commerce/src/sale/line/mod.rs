@@ -106,7 +106,7 @@ impl SaleHandler {
         {
             return Ok((stored, true));
         }
-        let outcome = self.commit_sale(leader, Kind::MoveInLine(command)).await?;
+        let outcome = self.commit_sale_command(leader, Kind::MoveInLine(command)).await?;
         let sale::Answer { sale, line, place, .. } = outcome.answer;
         Ok((LineStatus { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, outcome.replayed))
     }
@@ -123,7 +123,7 @@ impl SaleHandler {
         self.memory.place_rate_limit.count_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
         let PlaceRef { user, created_generation } = place_ref;
         let (status, _) = self
-            .move_in_line(leader, MoveInLine { sale, user, what: action.into(), created_generation, priority: false })
+            .move_in_line(leader, MoveInLine { sale, user, action: action.into(), created_generation, priority: false })
             .await?;
         self.place_to_proto(leader.namespace, &status, 0, leader.replica.current_time(), leader.call).await
     }
@@ -265,7 +265,7 @@ impl LeaderHandler<v1::JoinLineRequest> for SaleHandler {
         let (status, replayed) = self
             .move_in_line(
                 leader,
-                MoveInLine { sale, user, what: LineAction::Join.into(), created_generation: 0, priority },
+                MoveInLine { sale, user, action: LineAction::Join.into(), created_generation: 0, priority },
             )
             .await?;
         let place =

@@ -89,7 +89,7 @@ impl SaleHandler {
         match leader.replica.point_read_linearizable(evaluate).await? {
             OrderEvaluation::Duplicate(order) => {
                 let log_index = order.log_index;
-                let time = order.placed;
+                let time = order.placed_at;
                 return Ok(CommandOutcome { answer: *order, replayed: true, log_index, time });
             }
             OrderEvaluation::Rejected(refusal) => {
@@ -99,10 +99,10 @@ impl SaleHandler {
         }
         let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new order counts as one trigger against the namespace's quota.
-        let _admission =
+        let _quota_reservation =
             intake.reserve_quota(|rows| Ok(matches!(evaluate(rows)?, OrderEvaluation::Placeable(_)).into())).await?;
         let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
-        self.commit_with_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
+        self.commit_with_new_voucher_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
     }
 }
 

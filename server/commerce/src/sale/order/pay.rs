@@ -45,7 +45,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let pay = |codes| {
             Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
         };
-        let outcome = self.commit_with_codes(leader, vault, (&sale, &id), order.units, pay).await?;
+        let outcome = self.commit_with_new_voucher_codes(leader, vault, (&sale, &id), order.units, pay).await?;
         let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
         let (order, payment) =

@@ -15,7 +15,7 @@ use crate::sale::{SaleHandler, convert};
 impl SaleHandler {
     /// Proposes a command about an order, with new codes for its vouchers. Retries with other codes if one is already
     /// in use.
-    pub(crate) async fn commit_with_codes(
+    pub(crate) async fn commit_with_new_voucher_codes(
         &self,
         leader: LeaderContext<'_>,
         vault: &Vault,
@@ -24,12 +24,12 @@ impl SaleHandler {
         build_command: impl Fn(Vec<Secret>) -> Kind,
     ) -> Result<CommandOutcome<Order>, Error> {
         let attempt = |_| {
-            self.commit_sale(
+            self.commit_sale_command(
                 leader,
                 build_command((0..units).map(|_| generate_code(vault, leader.namespace, sale_and_order_id)).collect()),
             )
         };
-        let CommandOutcome { answer, replayed, log_index, time } = collisions::retry(attempt).await?;
+        let CommandOutcome { answer, replayed, log_index, time } = collisions::retry_with_new_secret(attempt).await?;
         Ok(CommandOutcome { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
     }
 }

@@ -65,7 +65,7 @@ impl SaleHandler {
         kind: Kind,
         code_hash: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
-        let outcome = self.commit_sale(leader, kind).await?;
+        let outcome = self.commit_sale_command(leader, kind).await?;
         if outcome.answer.is_use_unknown {
             // `true`: the command has stored the id of the unknown use.
             return Err(unknown_use_error(leader, true));

@@ -35,7 +35,10 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         self.check_new_holder_exists(leader, &command).await?;
         let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         // Generates 1 new code, and builds the command again with another one if that code is taken.
-        let order = self.commit_with_codes(leader, vault, (&command.sale, &command.order), 1, reissue).await?.answer;
+        let order = self
+            .commit_with_new_voucher_codes(leader, vault, (&command.sale, &command.order), 1, reissue)
+            .await?
+            .answer;
         let order = order_with_codes(leader, order, vault)?;
         Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }

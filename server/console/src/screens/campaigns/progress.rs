@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use proto::v1::{Campaign, CampaignTopic, ListCampaignsRequest};
 
 use crate::context::Cx;
@@ -32,7 +32,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         && is_single_page
         && !name.is_empty()
     {
-        return Ok(cx.live_page(campaign_page(cx, only, &response.topics)));
+        return Ok(cx.auto_refreshing_page(campaign_page(cx, only, &response.topics)));
     }
     let order = if is_single_page {
         response.campaigns.sort_by_key(|campaign| Reverse(from_proto_time(campaign.created)));
@@ -49,7 +49,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let blocks = undeliverable_warning(cx, &response.campaigns, &response.topics).into_iter();
     let note = Block::Text(format!("{order} {}", retention_note(cx)));
     let blocks = blocks.chain([table(cx, &response.campaigns), Block::links([next, change]), note]);
-    Ok(cx.live_page(list_page(cx, vec![Section::new("", blocks.collect()).refresh_id("campaigns")])))
+    Ok(cx.auto_refreshing_page(list_page(cx, vec![Section::new("", blocks.collect()).refresh_id("campaigns")])))
 }
 
 /// Returns a sentence about the reason why a topic's work cannot be delivered, if there is one.
@@ -129,21 +129,23 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
 fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page {
     let Campaign { name, topic, .. } = campaign;
     let (percent, done, total) = sent_progress(campaign);
-    let sent = grouped(done);
-    let all = grouped(total);
+    let sent = format_with_commas(done);
+    let all = format_with_commas(total);
     let text = tr!(cx, "{all}건 중 {sent}건 발송 완료 ({percent}%)", "{sent} of {all} sent ({percent}%)");
     let dropped = match campaign.failed.saturating_sub(campaign.dead_lettered) {
         0 => String::new(),
         count => {
-            let count = grouped(count);
+            let count = format_with_commas(count);
             tr!(cx, "폐기 {count}건 포함", "including {count} dropped")
         }
     };
     let figures = Block::figures([
-        Figure::new(cx.t("발송 완료", "Sent"), grouped(campaign.completed)),
-        Figure::new(cx.t("실패", "Failed"), grouped(campaign.failed)).remark(dropped).link(failed_link(cx, campaign)),
-        Figure::new(cx.t("대기", "Waiting"), grouped(campaign.waiting)).link(waiting_link(cx, campaign)),
-        Figure::new(cx.t("취소", "Cancelled"), grouped(campaign.cancelled)),
+        Figure::new(cx.t("발송 완료", "Sent"), format_with_commas(campaign.completed)),
+        Figure::new(cx.t("실패", "Failed"), format_with_commas(campaign.failed))
+            .remark(dropped)
+            .link(failed_link(cx, campaign)),
+        Figure::new(cx.t("대기", "Waiting"), format_with_commas(campaign.waiting)).link(waiting_link(cx, campaign)),
+        Figure::new(cx.t("취소", "Cancelled"), format_with_commas(campaign.cancelled)),
     ]);
     let facts = Block::facts([
         (cx.t("상태", "State"), state_badge(cx, campaign)),
@@ -212,7 +214,7 @@ fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
 /// Returns `count` as a link to the campaign's triggers. An empty `state` sets no filter on the state.
 fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
-    cx.link(grouped(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])
+    cx.link(format_with_commas(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])
         .filter(|_| is_normalized(&campaign.name))
 }
 

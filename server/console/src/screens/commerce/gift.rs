@@ -88,7 +88,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
 
 /// Shows the gift with its personal data masked.
 pub async fn show(cx: &Cx) -> ScreenResult {
-    Ok(cx.live_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
+    Ok(cx.auto_refreshing_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
 }
 
 pub async fn reveal_personal_data(cx: &Cx) -> ScreenResult {
@@ -200,7 +200,8 @@ pub fn required_phone(cx: &Cx) -> Result<String, Error> {
 pub async fn change(cx: &Cx) -> ScreenResult {
     let gift_id = cx.required_text("id")?;
     let expected_version = cx.required_number("version")?;
-    let refunded = cx.t("선물을 취소했습니다. 환불을 진행합니다.", "The gift is cancelled, and the refund has begun.");
+    let refund_notice =
+        cx.t("선물을 취소했습니다. 환불을 진행합니다.", "The gift is cancelled, and the refund has begun.");
     let notice = match cx.param("action") {
         "resend" => {
             let too_often = || {
@@ -229,11 +230,11 @@ pub async fn change(cx: &Cx) -> ScreenResult {
         "refund" => cx
             .call(RefundGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
             .await
-            .map(|_| refunded)?,
+            .map(|_| refund_notice)?,
         "cancel" => cx
             .call(CancelGiftRequest { gift_id, expected_version, reason: cx.required_reason()?, ..Default::default() })
             .await
-            .map(|_| refunded)?,
+            .map(|_| refund_notice)?,
         _ => return Err(no_such_error("action")),
     };
     Ok(cx.redirect_with_notice(notice, "gift", &cx.params_named(&["id"])))

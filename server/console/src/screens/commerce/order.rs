@@ -25,7 +25,7 @@ async fn get_order(cx: &Cx) -> Result<Order, Error> {
 }
 
 pub async fn show(cx: &Cx) -> ScreenResult {
-    Ok(cx.live_page(page(cx).await?))
+    Ok(cx.auto_refreshing_page(page(cx).await?))
 }
 
 async fn page(cx: &Cx) -> Result<Page, Error> {
@@ -65,11 +65,11 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
         voucher_section(cx, &order),
         timeline::section(cx, events, payment.as_ref()),
     ];
-    let is_open = matches!(order.state(), OrderState::Pending | OrderState::Completed);
+    let can_be_cancelled = matches!(order.state(), OrderState::Pending | OrderState::Completed);
     let cancel = cx
         .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.params_named(ORDER_PARAMS))
         .map(Link::dangerous)
-        .filter(|_| is_open);
+        .filter(|_| can_be_cancelled);
     let reissue = cx
         .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.params_named(ORDER_PARAMS))
         .filter(|_| order.vouchers.iter().any(can_be_reissued));

@@ -6,7 +6,7 @@
 //! For example, one person changes the title while a colleague raises the stock. Both changes are kept. If both edit
 //! the stock, the second sees the new value, and must submit again.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::sale::v1::{PutSaleRequest, Sale, SaleState};
 
@@ -165,7 +165,7 @@ fn check_changes(cx: &Cx, sale: &Sale, changed: &[SaleSetting]) -> Result<(), Er
         let SaleSetting::Stock(index) = *setting else { continue };
         let item = &sale.items[index];
         if item.stock < item.sold + item.held {
-            let taken = grouped((item.sold + item.held).into());
+            let taken = format_with_commas((item.sold + item.held).into());
             let text =
                 tr!(cx, "이미 {taken}개가 판매되었거나 결제 대기 중입니다.", "{taken} are already sold or held.");
             return Err(Error::invalid(setting.field_name(sale), text));

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::sale::v1::{Item, Sale};
 
@@ -87,7 +87,7 @@ impl SaleSetting {
     pub fn input_value(self, cx: &Cx, sale: &Sale) -> String {
         let flag = |is_set: bool| String::from(if is_set { "yes" } else { "no" });
         match self {
-            SaleSetting::Stock(index) => grouped(sale.items[index].stock.into()),
+            SaleSetting::Stock(index) => format_with_commas(sale.items[index].stock.into()),
             SaleSetting::OpensAt => cx.format_time_for_input(sale.opens_at),
             SaleSetting::ClosesAt => cx.format_time_for_input(sale.closes_at),
             SaleSetting::Title => sale.title.clone(),
@@ -97,7 +97,7 @@ impl SaleSetting {
             SaleSetting::Description(index) => sale.items[index].description.clone(),
             SaleSetting::RunningTime(index) => match duration_ms(sale.items[index].duration) / 60_000 {
                 0 => String::new(),
-                minutes => grouped(minutes),
+                minutes => format_with_commas(minutes),
             },
         }
     }
@@ -185,8 +185,8 @@ fn items_of_same_show(sale: &mut Sale, index: usize) -> impl Iterator<Item = &mu
 }
 
 pub fn required_number_in_range(cx: &Cx, name: &str, range: RangeInclusive<u32>) -> Result<u32, Error> {
-    let min = grouped((*range.start()).into());
-    let max = grouped((*range.end()).into());
+    let min = format_with_commas((*range.start()).into());
+    let max = format_with_commas((*range.end()).into());
     let expected = tr!(cx, "{min}부터 {max}까지의 정수를 입력하세요.", "Enter a whole number from {min} to {max}.");
     cx.required_number(name).ok().filter(|number| range.contains(number)).ok_or_else(|| Error::invalid(name, expected))
 }
@@ -195,6 +195,6 @@ pub fn check_length(cx: &Cx, name: &str, text: String, chars_max: usize) -> Resu
     if input::text::grapheme_count(&text) <= chars_max {
         return Ok(text);
     }
-    let max = grouped(chars_max as u64);
+    let max = format_with_commas(chars_max as u64);
     Err(Error::invalid(name, tr!(cx, "{max}자 이내로 입력하세요.", "Write at most {max} characters.")))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::sale::v1::{Availability, Item, ListOrdersRequest, ListSalesRequest, Sale, SaleState};
 use tables::{csv_file, orders};
@@ -36,7 +36,7 @@ pub async fn list(cx: &Cx) -> ScreenResult {
     let create = cx.link(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
     let section =
         Section::new("", vec![table, Block::links([cx.next_page_link(&next_token, &[])])]).refresh_id("sales");
-    Ok(cx.live_page(Page::new(title, vec![section]).actions([create])))
+    Ok(cx.auto_refreshing_page(Page::new(title, vec![section]).actions([create])))
 }
 
 fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
@@ -78,11 +78,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     ];
     if let Some(line) = &sale.line {
         let figures = Block::figures([
-            Figure::new(cx.t("대기 중", "Waiting"), grouped(line.waiting.into())),
-            Figure::new(cx.t("입장 가능", "May enter"), grouped(line.offered.into())),
-            Figure::new(cx.t("입장 중", "Inside"), grouped(line.active.into()))
-                .remark(format!("/ {}", grouped(line.active_max.into()))),
-            Figure::new(cx.t("누적 입장", "Entered so far"), grouped(line.entered)),
+            Figure::new(cx.t("대기 중", "Waiting"), format_with_commas(line.waiting.into())),
+            Figure::new(cx.t("입장 가능", "May enter"), format_with_commas(line.offered.into())),
+            Figure::new(cx.t("입장 중", "Inside"), format_with_commas(line.active.into()))
+                .remark(format!("/ {}", format_with_commas(line.active_max.into()))),
+            Figure::new(cx.t("누적 입장", "Entered so far"), format_with_commas(line.entered)),
         ]);
         sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![figures]).without_frame().refresh_id("line"));
     }
@@ -121,9 +121,10 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 /// Returns the state and the counts of a sale. `rate` is in orders per second, and is unknown before the first refresh.
 fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Option<Link>) -> Block {
-    let sum = |counter: fn(&Item) -> u32| grouped(sale.items.iter().map(|item| u64::from(counter(item))).sum());
+    let sum =
+        |counter: fn(&Item) -> u32| format_with_commas(sale.items.iter().map(|item| u64::from(counter(item))).sum());
     let used = sum(|item| item.used);
-    let total = grouped(orders);
+    let total = format_with_commas(orders);
     let countdown = match sale.state() {
         SaleState::Scheduled => format!("{}: {}", cx.t("시작", "Opens"), cx.format_relative_time(sale.opens_at)),
         SaleState::Open => format!("{}: {}", cx.t("종료", "Closes"), cx.format_relative_time(sale.closes_at)),
@@ -148,14 +149,15 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
         Figure::new(cx.t("판매됨", "Sold"), sum(|item| item.sold))
             .remark(tr!(cx, "사용 {used}", "{used} used"))
             .link(export),
-        Figure::new(cx.t("초당 주문", "Orders a second"), rate.map_or("…".into(), grouped)).remark(tr!(
+        Figure::new(cx.t("초당 주문", "Orders a second"), rate.map_or("…".into(), format_with_commas)).remark(tr!(
             cx,
             "누적 {total}",
             "{total} in total"
         )),
     ]);
     if sale.unknown_payments > 0 {
-        let figure = Figure::new(cx.t("결제 여부 불명", "Payment unknown"), grouped(sale.unknown_payments.into()));
+        let figure =
+            Figure::new(cx.t("결제 여부 불명", "Payment unknown"), format_with_commas(sale.unknown_payments.into()));
         let queries = cx.link("", "triggers", &[("topic", "payment.query")]);
         figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(queries));
     }

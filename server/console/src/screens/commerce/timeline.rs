@@ -47,7 +47,7 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
         _ => cx.badge(Tone::Warning, "알림 대기", "Message waiting"),
     };
     // `News` is the kind of the notification.
-    let subject = match notification.news() {
+    let kind_name = match notification.news() {
         News::Reserved => cx.t("예약 안내", "Reservation"),
         News::Sent => cx.t("발송 안내", "Gift sent"),
         News::Received => cx.t("수락 안내", "Gift accepted"),
@@ -66,7 +66,7 @@ pub fn notification_event(cx: &Cx, notification: &Notification) -> TimelineEvent
         notification.ways.iter().find(|route| route.channel == notification.channel).or(notification.ways.first());
     let error = cx.translate_event(&notification.last_error);
     let parts = [
-        subject,
+        kind_name,
         // The addressee's masked name.
         &notification.to,
         route.map_or("", |route| cx.channel_name(route.channel())),

@@ -1,6 +1,6 @@
 //! The counts of a topic's triggers by state, each with a link to the list of those triggers.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::SignedDuration;
 
 use crate::context::Cx;
@@ -43,12 +43,12 @@ impl CountKind {
             // This screen needs no filter.
             CountKind::DeadLetters => ("dead-letters", ("", "")),
         };
-        cx.link(grouped(count), screen, &[("topic", topic), filter])
+        cx.link(format_with_commas(count), screen, &[("topic", topic), filter])
     }
 
     /// Returns the count as a large, labeled number.
     pub fn figure(self, cx: &Cx, topic: &str, count: u64) -> Figure {
-        Figure::new(self.name(cx), grouped(count)).link(self.list_link(cx, topic, count))
+        Figure::new(self.name(cx), format_with_commas(count)).link(self.list_link(cx, topic, count))
     }
 
     pub fn cell(self, cx: &Cx, topic: &str, count: u64) -> Cell {
@@ -64,7 +64,7 @@ impl CountKind {
 /// Returns a count that is a link, unless it is zero or the person may not open the list.
 pub fn linked_count_cell(cx: &Cx, count: u64, tone: Tone, link: Option<Link>) -> Cell {
     match link {
-        Some(link) if count > 0 => Cell::NumberLink(Link { text: grouped(count), tone, ..link }),
+        Some(link) if count > 0 => Cell::NumberLink(Link { text: format_with_commas(count), tone, ..link }),
         _ => cx.count_cell(count, tone),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::call::Call;
 use node::error::Error;
 use node::peers::{pause_sync, read_index};
@@ -178,7 +178,7 @@ async fn topic_with_rate(cx: &Cx, name: &str) -> Result<(Topic, u32), Error> {
 pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
     let name = cx.param("topic");
     let (topic, rate) = topic_with_rate(cx, name).await?;
-    let rate = grouped(rate.into());
+    let rate = format_with_commas(rate.into());
     let version = topic.version.to_string();
     let hint = tr!(cx, "현재 {rate}입니다. 0은 무제한입니다.", "It is {rate} now. 0 means no limit.");
     let field = cx
@@ -204,12 +204,12 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
 pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
     let name = cx.required_text("topic")?;
     let rate = cx.required_number::<u32>("rate_per_second")?;
-    let (Topic { mut version, target: current_target, .. }, current) = topic_with_rate(cx, &name).await?;
+    let (Topic { mut version, target: current_target, .. }, current_rate) = topic_with_rate(cx, &name).await?;
     let target = if cx.has_param("target") { cx.required_duration("target")?.try_into().ok() } else { current_target };
     // Compare the versions here. A topic has version 0 until it is first configured, and the API reads an expected
     // version of 0 as "any".
-    if (rate != current || target != current_target) && version != cx.required_number::<u64>("version")? {
-        let current = grouped(current.into());
+    if (rate != current_rate || target != current_target) && version != cx.required_number::<u64>("version")? {
+        let current = format_with_commas(current_rate.into());
         let text = tr!(
             cx,
             "이 화면을 연 뒤에 토픽 설정이 바뀌었습니다. 현재 속도는 {current}입니다. 그래도 바꾸려면 다시 저장하세요.",
@@ -221,12 +221,12 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
         let request = SetTopicTargetRequest { name: name.clone(), target, ..Default::default() };
         version = cx.call(request).await?.topic.unwrap_or_default().version;
     }
-    if rate != current {
+    if rate != current_rate {
         let limits = Some(TopicLimits { rate_per_second: Some(rate), ..Default::default() });
         cx.call(UpdateTopicRequest { name: name.clone(), limits, expected_version: version, ..Default::default() })
             .await?;
     }
-    let notice = match grouped(rate.into()) {
+    let notice = match format_with_commas(rate.into()) {
         _ if rate == 0 => tr!(cx, "{name}의 속도 제한을 없앴습니다.", "{name} has no rate limit now."),
         rate => tr!(cx, "{name}의 속도를 초당 {rate}개로 제한했습니다.", "{name} is limited to {rate} a second."),
     };

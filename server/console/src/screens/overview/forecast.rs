@@ -2,7 +2,7 @@
 //!
 //! A **cell** of a forecast counts the triggers that are due in one minute or one second.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::{SignedDuration, Timestamp};
 use proto::v1::{ForecastCell, ForecastRequest, ForecastResponse};
 
@@ -58,7 +58,7 @@ pub fn blocks(cx: &Cx, forecast: &ForecastResponse, resolution: Resolution) -> V
         let topics: Vec<String> = cell
             .topics
             .iter()
-            .map(|topic_count| format!("{} {}", topic_count.topic, grouped(topic_count.count)))
+            .map(|topic_count| format!("{} {}", topic_count.topic, format_with_commas(topic_count.count)))
             .collect();
         let count = counts::linked_count_cell(cx, cell.count, Tone::Plain, resolution.trigger_list_link(cx, cell));
         [cx.time_cell(cell.start), count, Cell::text(topics.join(" · "))]

@@ -1,6 +1,6 @@
 //! Draws counts over a span of time, with labels in the console user's time zone.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::context::Cx;
@@ -37,7 +37,7 @@ impl TimeAxis {
         };
         let from = label(self.start, "%R");
         let span = cx.format_duration(self.span_s as u64 * 1_000);
-        chart.description = match chart.peak().map(|peak| (grouped(peak.count), &peak.label)) {
+        chart.description = match chart.peak().map(|peak| (format_with_commas(peak.count), &peak.label)) {
             Some((peak_count, at)) => tr!(
                 cx,
                 "막대그래프: {unit}, {from}부터 {span} 동안. 최댓값은 {at}의 {peak_count}입니다. 수치는 아래 표에 있습니다.",

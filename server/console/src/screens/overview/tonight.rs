@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::OptionFuture;
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::SignedDuration;
 use node::error::Error;
 use node::validate::RESERVED_PREFIX;
@@ -90,7 +90,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             .map(Link::dangerous)
             .filter(|_| sees_all_namespaces),
     ]);
-    Ok(cx.live_page(page))
+    Ok(cx.auto_refreshing_page(page))
 }
 
 /// Returns the row of key numbers. The forecast covers all namespaces. The other numbers cover only the page's
@@ -106,12 +106,12 @@ fn summary_figures(cx: &Cx, day_forecast: Option<ForecastResponse>, backlog: &Li
     let figure = |count: CountKind, counter: fn(&TopicBacklog) -> u64, note: String| {
         let [this_namespace, others] =
             [&this_namespace, &other_namespaces].map(|topics| topics.iter().copied().map(counter).sum::<u64>());
-        let others = (others > 0).then(|| grouped(others));
+        let others = (others > 0).then(|| format_with_commas(others));
         let others = others.map(|count| tr!(cx, "다른 네임스페이스에 {count}", "{count} in other namespaces"));
         // With an empty topic, the figure links to the list of the whole namespace.
         count.figure(cx, "", this_namespace).remark(join_details([note, others.unwrap_or_default()]))
     };
-    let running = grouped(this_namespace.iter().map(|entry| entry.outstanding).sum());
+    let running = format_with_commas(this_namespace.iter().map(|entry| entry.outstanding).sum());
     figures.extend([
         figure(CountKind::Waiting, |entry| entry.waiting, tr!(cx, "실행 중 {running}", "{running} running")),
         figure(CountKind::Retrying, |entry| entry.retrying, String::new()),
@@ -131,8 +131,8 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
     let [from, to] =
         [0, 24].map(|hours| cx.format_time_for_input(to_proto_time(cx.now() + SignedDuration::from_hours(hours))));
     // A cell of the forecast is one minute, and `beyond` counts the triggers that are due after the last cell.
-    let due = grouped(day_forecast.cells.iter().map(|cell| cell.count).sum());
-    let later = grouped(day_forecast.beyond);
+    let due = format_with_commas(day_forecast.cells.iter().map(|cell| cell.count).sum());
+    let later = format_with_commas(day_forecast.beyond);
     let busiest = day_forecast.cells.iter().rev().max_by_key(|cell| cell.count);
     let at = busiest.and_then(|cell| {
         let start = from_proto_time(cell.start)?;
@@ -146,7 +146,7 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
         Figure::new(cx.t("24시간 내 예정", "Due in 24 hours"), due)
             .remark(join_details([tr!(cx, "그 이후 {later}", "{later} later"), scope.clone()]))
             .link(cx.link("", "triggers", &[("from", &from), ("to", &to)])),
-        Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), grouped(busiest.map_or(0, |cell| cell.count)))
+        Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), format_with_commas(busiest.map_or(0, |cell| cell.count)))
             .remark(join_details([at.unwrap_or_default(), scope]))
             .link(busiest.and_then(|cell| Resolution::Minute.trigger_list_link(cx, cell))),
     ]
@@ -282,7 +282,10 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
             (cx.t("취소됨", "Cancelled"), None),
             (cx.t("결제 대기", "Payment pending"), None),
         ];
-        let figures = kinds.into_iter().zip(sums).map(|((name, link), sum)| Figure::new(name, grouped(sum)).link(link));
+        let figures = kinds
+            .into_iter()
+            .zip(sums)
+            .map(|((name, link), sum)| Figure::new(name, format_with_commas(sum)).link(link));
         let from = cx.format_time(start(day));
         let to = cx.format_time(start(day + 1));
         sections

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use jiff::SignedDuration;
 use proto::v1::{
     ActivityStep, ErrorGroup, GetTopicActivityRequest, GetTopicActivityResponse, GetTopicRequest, ListBacklogRequest,
@@ -32,7 +32,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     );
     let topic = match topic {
         Err(error) if matches!(error_reason(&error), "NOT_FOUND" | "INVALID_FIELD") => {
-            return Ok(cx.live_page(unknown_topic_page(cx, name, findings, activity.ok())));
+            return Ok(cx.auto_refreshing_page(unknown_topic_page(cx, name, findings, activity.ok())));
         }
         answer => answer.map(|answer| answer.topic.unwrap_or_default()),
     };
@@ -62,7 +62,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     ];
     // `back` names the screen to which a form returns.
     let params = [("topic", name), ("back", "topic")];
-    Ok(cx.live_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
+    Ok(cx.auto_refreshing_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
         cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
         cx.link(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
         match topic.is_ok_and(|topic| topic.paused) {
@@ -147,7 +147,7 @@ fn status_blocks(
     if !warnings.is_empty() {
         blocks.push(attention_notice(cx, warnings).into());
     }
-    let running = grouped(backlog.outstanding);
+    let running = format_with_commas(backlog.outstanding);
     blocks.push(Block::figures([
         CountKind::Scheduled.figure(cx, name, counts.scheduled),
         CountKind::Blocked.figure(cx, name, counts.blocked),
@@ -186,7 +186,7 @@ fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
     let failed: u64 = activity.steps.iter().map(|step| step.failed).sum();
     let others = failed.saturating_sub(activity.errors.iter().map(|group| group.count).sum());
     if others > 0 {
-        let others = grouped(others);
+        let others = format_with_commas(others);
         blocks.push(Block::Text(tr!(
             cx,
             "표에 없는 실패: {others}건",
@@ -230,8 +230,8 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     let errors = Link::new("", "#errors".into());
     vec![
         Block::figures([
-            Figure::new(names[0], grouped(total.completed)).link(completed),
-            Figure::new(names[1], grouped(total.failed)).link(Some(errors)),
+            Figure::new(names[0], format_with_commas(total.completed)).link(completed),
+            Figure::new(names[1], format_with_commas(total.failed)).link(Some(errors)),
         ]),
         chart(cx.t("분당 완료한 트리거", "Triggers completed per minute"), Tone::Good, |step| step.completed),
         chart(cx.t("분당 실패한 시도", "Failed attempts per minute"), Tone::Bad, |step| step.failed),
@@ -273,14 +273,14 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
     let duration = |duration| cx.format_duration(duration_ms(duration));
     let rate = u64::from(limits.rate_per_second());
     let concurrency = u64::from(limits.max_concurrency());
-    let per_second = grouped(rate);
+    let per_second = format_with_commas(rate);
     let initial_backoff = duration(retry.initial_backoff);
     let max_backoff = duration(retry.max_backoff);
     Block::facts([
         (cx.t("속도 제한", "Rate limit"), limit(rate, tr!(cx, "초당 {per_second}개", "{per_second} a second"))),
-        (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, grouped(concurrency))),
+        (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, format_with_commas(concurrency))),
         (cx.t("허용 지연(목표)", "Lateness target"), Cell::Text(duration(topic.target))),
-        (cx.t("최대 시도 횟수", "Maximum attempts"), Cell::Text(grouped(retry.max_attempts.into()))),
+        (cx.t("최대 시도 횟수", "Maximum attempts"), Cell::Text(format_with_commas(retry.max_attempts.into()))),
         (
             cx.t("재시도 간격", "Delay before a retry"),
             Cell::Text(tr!(

@@ -4,7 +4,7 @@
 //! A **finding** is a reason why work will or may be late. A certain one is a **problem**, and an uncertain one a
 //! **doubt**.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::admin::v1::StatusResponse;
 use proto::v1::{Finding, FindingKind, GetVerdictRequest, Peak};
@@ -111,7 +111,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
     let late_by = cx.format_duration(duration_ms(finding.late_by));
     let target = cx.format_duration(duration_ms(finding.target));
     let limit = match finding.limit {
-        limit if limit >= 10.0 => grouped(limit.round() as u64),
+        limit if limit >= 10.0 => format_with_commas(limit.round() as u64),
         limit => ((limit * 100.0).round() / 100.0).to_string(),
     };
     let late = lateness_text(cx, finding, is_certain);
@@ -295,7 +295,7 @@ fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
     [
         cx.id_cell(&qualified_topic(cx, &peak.namespace, &peak.topic), "topic", &params[..2]),
         cx.time_cell(peak.start),
-        cx.link(grouped(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
+        cx.link(format_with_commas(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
         Cell::NoWrap(finish),
         Cell::text(bottleneck),
     ]

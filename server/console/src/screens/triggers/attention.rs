@@ -2,7 +2,7 @@
 //! still accepts children, and cannot fire until it is closed.
 
 use futures::future::{OptionFuture, join};
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::call::Call;
 use node::error::Error;
 use node::health::open_parents;
@@ -52,7 +52,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections.push(cx.section_or_error(cx.t("검토가 필요한 선물", "Gifts that need review"), gifts));
         sections.push(cx.section_or_error(cx.t("검토가 필요한 주문", "Orders that need review"), orders));
     }
-    Ok(cx.live_page(Page::new(cx.t("검토", "Attention"), sections)))
+    Ok(cx.auto_refreshing_page(Page::new(cx.t("검토", "Attention"), sections)))
 }
 
 async fn list_topics(cx: &Cx) -> Result<Vec<Topic>, Error> {
@@ -71,7 +71,7 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
         let params = [("topic", name)];
         Some([
             cx.topic_cell(name),
-            Cell::NumberLink(Link::new(grouped(count), cx.url("dead-letters", &params)).dangerous()),
+            Cell::NumberLink(Link::new(format_with_commas(count), cx.url("dead-letters", &params)).dangerous()),
             Cell::actions(name, filter::requeue_and_drop_links(cx, &params)),
         ])
     };
@@ -96,7 +96,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
             cx.topic_cell(&parent.topic),
             Cell::NoWrap(cx.format_relative_time(parent.created)),
             Cell::number(counts.total),
-            Cell::NumberLink(Link::new(grouped(counts.pending.into()), pending)),
+            Cell::NumberLink(Link::new(format_with_commas(counts.pending.into()), pending)),
             Cell::actions(&parent.id, [Some(close)]),
         ])
     };

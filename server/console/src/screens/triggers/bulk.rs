@@ -299,11 +299,11 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         page => page?,
     };
     let mut changed = 0;
-    let mut missed = 0;
+    let mut too_late_count = 0;
     loop {
         changed += page.changed;
         // `outstanding` counts the triggers that executors hold, which cannot be skipped.
-        missed += page.fired + page.outstanding;
+        too_late_count += page.fired + page.outstanding;
         if page.next_page_token.is_empty() {
             break;
         }
@@ -322,8 +322,8 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         BulkAction::Drop => tr!(cx, "{count}를 폐기했습니다.", "Dropped {count}."),
         _ => tr!(cx, "{count}를 취소했습니다.", "Cancelled {count}."),
     };
-    if missed > 0 {
-        let missed = cx.format_trigger_count(missed);
+    if too_late_count > 0 {
+        let missed = cx.format_trigger_count(too_late_count);
         notice += &tr!(cx, " {missed}는 이미 발동되어 변경하지 못했습니다.", " It was too late for {missed}.");
     }
     Ok(match action {

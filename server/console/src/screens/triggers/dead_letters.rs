@@ -1,7 +1,7 @@
 //! Dead letters: a summary by error, and the list in the order in which they were dead-lettered. The parameter `group`
 //! selects one *error group*: errors whose texts differ only in ids and long numbers.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::v1::{
     DeadLetterFilter, ErrorGroup, ListDeadLettersRequest, ListDeadLettersResponse, ListOrder,
@@ -26,7 +26,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         .fields(fields)
         .side_by_side();
     let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
-    Ok(cx.live_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
+    Ok(cx.auto_refreshing_page(Page::new(cx.t("데드 레터", "Dead letters"), sections)))
 }
 
 async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
@@ -41,9 +41,13 @@ async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
 async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
     let title = cx.t("오류별", "By error");
     if cx.has_param("group") {
-        let all = cx.params_named(&["topic", "error", "died-from", "died-to"]);
+        let params_without_group = cx.params_named(&["topic", "error", "died-from", "died-to"]);
         let section = Section::new(cx.t("선택한 오류", "Chosen error"), vec![Block::Code(cx.param("group").into())]);
-        return section.actions([cx.link(cx.t("모든 오류 보기", "Show all errors"), "dead-letters", &all)]);
+        return section.actions([cx.link(
+            cx.t("모든 오류 보기", "Show all errors"),
+            "dead-letters",
+            &params_without_group,
+        )]);
     }
     let request = SummarizeDeadLettersRequest {
         topic: filter::selected_topic(cx),
@@ -66,7 +70,7 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
     ];
     let empty = cx.t("조건에 맞는 데드 레터가 없습니다.", "No dead letter matches.");
     let total = summary.total.unwrap_or_default();
-    let count = grouped(total.count);
+    let count = format_with_commas(total.count);
     // `at_least` means that the server stopped counting, so there may be more.
     let note = if total.at_least {
         tr!(
@@ -89,17 +93,17 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
 fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     let group_params = vec![("topic", group.topic.as_str()), ("group", &group.error)];
     let params = [group_params, cx.params_named(&["error", "died-from", "died-to"])].concat();
-    let list = cx.url("dead-letters", &params);
+    let list_url = cx.url("dead-letters", &params);
     let [requeue, drop] = filter::requeue_and_drop_links(cx, &params);
     let cells = [
         Cell::text(&group.error),
         cx.topic_cell(&group.topic),
-        Cell::NumberLink(Link::new(grouped(group.count), list.clone())),
+        Cell::NumberLink(Link::new(format_with_commas(group.count), list_url.clone())),
         cx.time_cell(group.first),
         cx.time_cell(group.last),
         Cell::actions(&format!("{}: {}", group.topic, group.error), [requeue, drop]),
     ];
-    (list, cells)
+    (list_url, cells)
 }
 
 async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section, Error> {

@@ -54,13 +54,13 @@ fn describe(cx: &Cx, shift: &BulkShift) -> String {
     let BulkChange { filter, by, earlier, .. } = shift.change.clone().unwrap_or_default();
     let filter = filter.unwrap_or_default();
     let topic = if filter.topic.is_empty() { cx.t("모든 토픽", "all topics") } else { &filter.topic };
-    let mut subject = vec![topic.to_owned()];
-    subject.extend(filter.labels.iter().map(|(key, value)| format!("{key}={value}")));
+    let mut filter_parts = vec![topic.to_owned()];
+    filter_parts.extend(filter.labels.iter().map(|(key, value)| format!("{key}={value}")));
     if filter.due_from.is_some() || filter.due_to.is_some() {
-        subject
+        filter_parts
             .push(format!("{} – {}", cx.format_time(filter.due_from), cx.format_time(filter.due_to)).trim().to_owned());
     }
-    let subject = subject.join(", ");
+    let subject = filter_parts.join(", ");
     let by = cx.format_duration(duration_ms(by));
     let started = cx.format_time(shift.started);
     let direction = if earlier { cx.t("앞당기기", "earlier") } else { cx.t("미루기", "later") };

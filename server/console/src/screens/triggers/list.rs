@@ -16,7 +16,7 @@ const STATES: [TriggerState; 7] = {
 pub async fn show(cx: &Cx) -> ScreenResult {
     let (form, results) = tokio::join!(form(cx), results(cx));
     let sections = [form].into_iter().chain(results?).collect();
-    Ok(cx.live_page(Page::new(cx.t("트리거", "Triggers"), sections)))
+    Ok(cx.auto_refreshing_page(Page::new(cx.t("트리거", "Triggers"), sections)))
 }
 
 async fn form(cx: &Cx) -> Section {
@@ -97,7 +97,7 @@ fn table(cx: &Cx, trigger_page: &TriggerPage) -> Block {
 /// Returns the key that identifies the row in a selection, and its cells.
 fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
     // This column has the time by which the list is ordered.
-    let distance = match (trigger.retry_at, &trigger.receipt) {
+    let relative_time = match (trigger.retry_at, &trigger.receipt) {
         (Some(_), _) => format!("{} {}", cx.t("재시도", "retry"), cx.format_relative_time(trigger.retry_at)),
         (_, Some(receipt)) if trigger.state() == TriggerState::DeadLettered && !trigger.dropped => {
             format!("{} {}", cx.t("실패", "died"), cx.format_relative_time(receipt.decided))
@@ -109,7 +109,7 @@ fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
         trigger_links::state_badge(cx, trigger),
         cx.topic_cell(&trigger.topic),
         cx.time_cell(trigger.due),
-        Cell::NoWrap(distance),
+        Cell::NoWrap(relative_time),
         Cell::Text(labels_text(trigger)),
     ];
     (selected_rows::row_key(trigger), cells)

@@ -1,6 +1,6 @@
 //! Series (recurring schedules): their list, and the form that pauses or resumes one.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::call::Call;
 use node::error::Error;
 use node::peers::series_revision::{self, SeriesRevision};
@@ -32,7 +32,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
     let blocks = warnings(cx, &series).into_iter().chain([table, pager::navigation_links(cx, &next, &[])]);
-    Ok(cx.live_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
+    Ok(cx.auto_refreshing_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
 }
 
 fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
@@ -58,7 +58,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
     let skipped: Vec<_> = skipped
         .iter()
         .filter(|(count, _)| *count > 0)
-        .map(|(count, why)| format!("{why} {}", grouped(*count)))
+        .map(|(count, why)| format!("{why} {}", format_with_commas(*count)))
         .collect();
     [
         cx.id_cell(id, "triggers", &[("label", &format!("series={id}"))]),

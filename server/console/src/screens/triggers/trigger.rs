@@ -1,6 +1,6 @@
 //! One trigger: its content, why it waits, and the forms that change it.
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, Progress, Trigger, TriggerState};
 
@@ -33,7 +33,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections.push(explanation(Ok(vec![Notice::new(Tone::Bad, title, remedy).into()])));
     }
     if let Some(Progress { done, total, message }) = trigger.progress.clone() {
-        let amount = if total > 0 { format!("{} / {}", grouped(done), grouped(total)) } else { grouped(done) };
+        let amount = if total > 0 {
+            format!("{} / {}", format_with_commas(done), format_with_commas(total))
+        } else {
+            format_with_commas(done)
+        };
         let text = if message.is_empty() { amount } else { format!("{amount} · {message}") };
         sections.push(Section::new(cx.t("진행 상황", "Progress"), vec![Block::Progress { text, done, total }]));
     }
@@ -53,7 +57,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         .into_iter()
         .chain(TriggerAction::FOR_SELECTED_ROWS)
         .map(|action| action.form_link(cx, &trigger));
-    Ok(cx.live_page(Page::new(&trigger.id, sections).actions(actions)))
+    Ok(cx.auto_refreshing_page(Page::new(&trigger.id, sections).actions(actions)))
 }
 
 fn details(cx: &Cx, trigger: &Trigger) -> Block {
@@ -116,12 +120,12 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
     let topic = &trigger.topic;
     let next_due = trigger.retry_at.or(trigger.due);
     let is_due = from_proto_time(next_due).is_some_and(|at| at <= cx.now());
-    let distance = cx.format_relative_time(next_due);
+    let relative_due = cx.format_relative_time(next_due);
     let title = match trigger.retry_at {
         _ if trigger.delivered => tr!(cx, "실행기에서 실행 중입니다", "An executor is running it"),
-        _ if is_due => tr!(cx, "{distance}부터 기다리고 있습니다", "It is waiting (due {distance})"),
-        Some(_) => tr!(cx, "{distance} 재시도합니다", "It is retried {distance}"),
-        None => tr!(cx, "{distance} 실행됩니다", "It is due {distance}"),
+        _ if is_due => tr!(cx, "{relative_due}부터 기다리고 있습니다", "It is waiting (due {relative_due})"),
+        Some(_) => tr!(cx, "{relative_due} 재시도합니다", "It is retried {relative_due}"),
+        None => tr!(cx, "{relative_due} 실행됩니다", "It is due {relative_due}"),
     };
     let mut lines = Vec::new();
     // Topics with the prefix `bosingak.` are the server's own.
@@ -144,8 +148,8 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
         }
         if let Some(backlog) = backlog.filter(|_| is_due && lines.is_empty()) {
             let limits = settings.limits.unwrap_or_default();
-            let waiting = grouped(backlog.waiting);
-            let running = grouped(backlog.outstanding);
+            let waiting = format_with_commas(backlog.waiting);
+            let running = format_with_commas(backlog.outstanding);
             lines.push(
                 tr!(
                     cx,
@@ -191,7 +195,7 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     }
     let generation = trigger.generation.to_string();
     let blocked = if trigger.blocked.is_some() { "yes" } else { "" };
-    let hidden = [
+    let hidden_fields = [
         ("id", trigger.id.as_str()),
         ("action", action.param_value()),
         ("generation", &generation),
@@ -199,10 +203,10 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     ];
     let form = match action {
         TriggerAction::Reschedule => cx
-            .post_form("trigger-change", &hidden, cx.t("다음", "Continue"))
+            .post_form("trigger-change", &hidden_fields, cx.t("다음", "Continue"))
             .fields([cx.time_field("due", cx.t("새 시각", "New time"), trigger.due).required()]),
         _ => cx
-            .post_form("trigger-change", &hidden, title)
+            .post_form("trigger-change", &hidden_fields, title)
             .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field())),
     };
     let blocks = [facts].into_iter().chain(trigger_links::warning_before_action(cx, &trigger, action)).collect();

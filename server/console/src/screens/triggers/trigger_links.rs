@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use node::error::Error;
 use proto::v1::{GetRequest, ListDeadLettersRequest, Trigger, TriggerState};
 
@@ -149,8 +149,8 @@ fn root_cause_text(cx: &Cx, trigger: &Trigger) -> String {
             tr!(cx, "{id}: 아직 마감되지 않은 부모 트리거입니다.", "{id} is a parent that is not closed yet.")
         }
         (_, Some(counts)) => {
-            let pending = grouped(counts.pending.into());
-            let total = grouped(counts.total.into());
+            let pending = format_with_commas(counts.pending.into());
+            let total = format_with_commas(counts.total.into());
             tr!(
                 cx,
                 "{id}: 자식 {total}개 중 {pending}개를 기다립니다.",
@@ -179,7 +179,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
             (cx.t("실패", "Failed"), counts.failed, list("DEAD_LETTERED")),
             (cx.t("취소", "Cancelled"), counts.cancelled, None),
         ];
-        let figures = figures.map(|(name, count, link)| Figure::new(name, grouped(count.into())).link(link));
+        let figures = figures.map(|(name, count, link)| Figure::new(name, format_with_commas(count.into())).link(link));
         let note = match counts.closed {
             true => cx.t("마감되었습니다.", "The parent is closed."),
             false => cx.t("마감하기 전에는 발동되지 않습니다.", "The parent does not fire until it is closed."),

@@ -88,7 +88,7 @@ impl CallStream {
     pub async fn call(&self, mut item: ForwardedCall) -> Option<Result<Bytes, Error>> {
         let timeout: Duration = Duration::from_micros(item.timeout_us);
         let (caller, outcome) = oneshot::channel::<CallOutcome>();
-        let _pending: CancelOnDrop<'_> = {
+        let _cancel_on_drop: CancelOnDrop<'_> = {
             let mut state = self.state.lock();
             if state.phase != StreamPhase::Open
                 || state.waiting_callers.len() >= CALLS_IN_FLIGHT_MAX

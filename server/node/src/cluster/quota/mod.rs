@@ -155,7 +155,7 @@ impl QuotaCheck<'_> {
                     continue;
                 }
             };
-            let may_wait = matches!(exceeded, ExceededQuota::Undecided { .. }) && Instant::now() < deadline;
+            let may_wait = matches!(exceeded, ExceededQuota::PendingOrInFlight { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let recounted = if may_wait {
                 self.partition.point_read_local(count_new)?
@@ -262,7 +262,7 @@ impl QuotaCheck<'_> {
             0 => Ok(()),
             limit if pending + count > limit => Err(ExceededQuota::Pending { limit, used: pending }),
             limit if pending + reserved + count > limit => {
-                Err(ExceededQuota::Undecided { limit, used: pending + reserved })
+                Err(ExceededQuota::PendingOrInFlight { limit, used: pending + reserved })
             }
             _ => Ok(()),
         }

@@ -68,8 +68,9 @@ impl ActivityHistory {
     pub fn record_backlog_sample(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
         let mut minute = MinuteActivity::at(now);
         // The list has one item per sample interval of the minute. Zeros move this sample to its index.
-        minute.waiting = vec![0; (now.as_millis() % MinuteActivity::MS / BACKLOG_SAMPLE_INTERVAL_MS) as usize];
-        minute.waiting.push(count);
+        minute.backlog_samples =
+            vec![0; (now.as_millis() % MinuteActivity::MINUTE_MS / BACKLOG_SAMPLE_INTERVAL_MS) as usize];
+        minute.backlog_samples.push(count);
         self.add(namespace.into(), topic.into(), [minute]);
     }
 
@@ -138,7 +139,7 @@ impl TopicHistory {
     fn trim(&mut self, now: Timestamp, minutes_max: usize, mut errors_left: usize) {
         let kept = minutes_since(&self.minutes, first_minute_within(now, RETENTION));
         if let Some(dropped) = kept.iter().rev().nth(minutes_max) {
-            self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + MinuteActivity::MS);
+            self.complete_from_ms = self.complete_from_ms.max(dropped.start_ms + MinuteActivity::MINUTE_MS);
         }
         let from_ms = first_minute_within(now, RETENTION).max(self.complete_from_ms);
         if self.minutes.first().is_some_and(|first| first.start_ms < from_ms) {
@@ -168,7 +169,7 @@ pub fn insert_minute(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) 
 
 /// Returns the start of the first minute that began at most `age` ago.
 fn first_minute_within(now: Timestamp, age: Delay) -> u64 {
-    now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(MinuteActivity::MS)
+    now.as_millis().saturating_sub(age.as_millis()).next_multiple_of(MinuteActivity::MINUTE_MS)
 }
 
 fn minutes_since(minutes: &[MinuteActivity], start_ms: u64) -> &[MinuteActivity] {
@@ -179,9 +180,9 @@ fn minutes_since(minutes: &[MinuteActivity], start_ms: u64) -> &[MinuteActivity]
 fn fair_size_limit(mut sizes: Vec<usize>, mut total: usize) -> usize {
     sizes.sort_unstable();
     for (index, size) in sizes.iter().enumerate() {
-        let share = total / (sizes.len() - index);
-        if *size > share {
-            return share;
+        let equal_part = total / (sizes.len() - index);
+        if *size > equal_part {
+            return equal_part;
         }
         total -= size;
     }

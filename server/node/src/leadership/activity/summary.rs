@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 use scheduler::dispatcher::{ErrorCount, MinuteActivity};
 
 /// The period of [`RecentActivity::completed`] and [`RecentActivity::failed`].
-const OUTCOMES_PERIOD_MS: u64 = 15 * MinuteActivity::MS;
+const OUTCOMES_PERIOD_MS: u64 = 15 * MinuteActivity::MINUTE_MS;
 /// The period that shows the speed: two nights.
-const SPEED_PERIOD_MS: u64 = 50 * 60 * MinuteActivity::MS;
+const SPEED_PERIOD_MS: u64 = 50 * 60 * MinuteActivity::MINUTE_MS;
 /// The number of new attempts that make older results obsolete. Earlier failures are ignored if these attempts all
 /// succeed, and earlier run times if these attempts are slower.
 const ATTEMPTS_TO_SUPERSEDE: u64 = 3;
@@ -95,7 +95,7 @@ impl ActivitySummary {
         }
         let reference_starts = reference_minute_starts(minutes);
         let without_details =
-            |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), waiting: Vec::new(), ..*minute };
+            |minute: &MinuteActivity| MinuteActivity { errors: Vec::new(), backlog_samples: Vec::new(), ..*minute };
         summary.reference_minutes =
             minutes.iter().filter(|minute| reference_starts.contains(&minute.start_ms)).map(without_details).collect();
         summary
@@ -182,13 +182,13 @@ fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpe
     // Use only the minutes since the number of handlers last changed, because the speed depends on it.
     let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
-    let top_speed = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_ms), run_ms, true)
+    let top_speed = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_outcome_ms), run_ms, true)
         .filter(|_| saturated.iter().map(|minute| minute.timed_attempts).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
     // A few attempts are not enough to overrule a measured top speed.
     let may_overrule = |minute: &&MinuteActivity| {
-        top_speed
-            .and(saturated.last())
-            .is_none_or(|last| minute.last_ms > last.last_ms && minute.timed_attempts >= SATURATED_ATTEMPTS_MIN)
+        top_speed.and(saturated.last()).is_none_or(|last| {
+            minute.last_outcome_ms > last.last_outcome_ms && minute.timed_attempts >= SATURATED_ATTEMPTS_MIN
+        })
     };
     let others = minutes.iter().filter(may_overrule).filter_map(|minute| measure_speed(&[minute], 0, run_ms, false));
     others.chain(top_speed).max_by(|one, other| one.attempts_per_second.total_cmp(&other.attempts_per_second))
@@ -206,12 +206,13 @@ fn measure_speed(
     let handler_count = minutes.last()?.handlers;
     let mut busy_ms = 0;
     for minute in minutes {
-        let first_ms = minute.first_ms.max(counted_until_ms);
+        let first_ms = minute.first_dispatch_ms.max(counted_until_ms);
         // Take the smaller of two upper bounds on the busy time. The span from the first to the last attempt includes
-        // idle gaps. `busy_seconds` has one bit for each second with an attempt in flight, so it rounds up.
-        let by_seconds = minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_seconds.count_ones()) * 1_000;
-        busy_ms += minute.last_ms.saturating_sub(first_ms).min(by_seconds);
-        counted_until_ms = minute.last_ms;
+        // idle gaps. `busy_second_bits` has one bit for each second with an attempt in flight, so it rounds up.
+        let by_seconds =
+            minute.start_ms.saturating_sub(first_ms) + u64::from(minute.busy_second_bits.count_ones()) * 1_000;
+        busy_ms += minute.last_outcome_ms.saturating_sub(first_ms).min(by_seconds);
+        counted_until_ms = minute.last_outcome_ms;
     }
     let attempts_per_second = attempts as f64 * 1_000.0 / busy_ms.max(1) as f64;
     let speed = ExecutorSpeed { attempts_per_second, is_top_speed, handler_count };

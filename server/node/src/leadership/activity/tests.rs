@@ -70,7 +70,7 @@ fn last_night_counts_until_newer_work_contradicts_it() {
     let nodes = nodes();
     burst(&nodes, 0, 2_000, (10, 100), true);
     for minute in 10..1_400 {
-        burst(&nodes, minute * MinuteActivity::MS, 1, (1, 100), false);
+        burst(&nodes, minute * MinuteActivity::MINUTE_MS, 1, (1, 100), false);
     }
     assert_speed(&nodes, 24 * HOUR, 100.0, true);
     burst(&nodes, 24 * HOUR, 3_000, (30, 100), false);
@@ -129,7 +129,7 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
     for number in 0..1_000 {
         fail(&nodes[0], "mail", 0, &if number > 500 && number % 5 == 0 { "full".into() } else { number.to_string() });
     }
-    let found = recent(&nodes, MinuteActivity::MS);
+    let found = recent(&nodes, MinuteActivity::MINUTE_MS);
     assert_eq!((found.failed, &*found.most_frequent_error), (1_000, "full"));
     assert!(recent(&nodes, 6 * HOUR + 1).speed.is_some());
     assert!(!format!("{:?}", nodes[0]).contains("full"), "the minute stays as evidence, but without its errors");
@@ -139,11 +139,13 @@ fn a_frequent_error_is_found_among_different_ones_and_expires() {
 fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     let history = ActivityHistory::new(at(0));
     fail(&history, "gone", 0, "old");
-    fail(&history, "quiet", MinuteActivity::MS, "rare");
+    fail(&history, "quiet", MinuteActivity::MINUTE_MS, "rare");
     for (minute, topic) in (0..100).flat_map(|minute| (0..10).map(move |topic| (minute, topic))) {
-        (0..20).for_each(|error| fail(&history, &format!("t{topic}"), minute * MinuteActivity::MS, &error.to_string()));
+        (0..20).for_each(|error| {
+            fail(&history, &format!("t{topic}"), minute * MinuteActivity::MINUTE_MS, &error.to_string())
+        });
     }
-    let now = at(100 * MinuteActivity::MS);
+    let now = at(100 * MinuteActivity::MINUTE_MS);
     history.trim_to(now, &HistoryLimits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
         let (since, minutes) = history.complete_minutes("shop", topic, now);
@@ -151,7 +153,7 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     };
     assert_eq!(
         ["gone", "quiet", "t3"].map(kept),
-        [(at(0), 0, 0), (at(0), 1, 1), (at(80 * MinuteActivity::MS), 20, 10)]
+        [(at(0), 0, 0), (at(0), 1, 1), (at(80 * MinuteActivity::MINUTE_MS), 20, 10)]
     );
     assert_eq!(history.topics.lock().values().map(|topic| topic.minutes.len()).sum::<usize>(), 201);
 }
@@ -168,5 +170,5 @@ fn only_simultaneous_samples_add_up() {
         .iter()
         .flat_map(|node| node.complete_minutes("shop", "mail", at(HOUR)).1)
         .for_each(|minute| insert_minute(&mut sum, minute));
-    assert_eq!(sum[0].waiting, [75, 0, 60]);
+    assert_eq!(sum[0].backlog_samples, [75, 0, 60]);
 }

@@ -12,7 +12,12 @@ use crate::error::Error;
 impl DispatchLoop {
     /// Performs one action. If a poll is being served, `polled_work` collects the deliveries of its session instead of
     /// sending them.
-    pub(super) fn perform(&mut self, action: Action, decisions: &mut PendingProposals, taken: Option<&mut TakenWork>) {
+    pub(super) fn perform(
+        &mut self,
+        action: Action,
+        decisions: &mut PendingProposals,
+        polled_work: Option<&mut TakenWork>,
+    ) {
         match action {
             // None of the payloads could be decrypted.
             Action::Deliver { deliveries, .. } if deliveries.is_empty() => {}
@@ -33,8 +38,8 @@ impl DispatchLoop {
                         self.lateness_targets.count_met_and_missed(&deliveries, now),
                     );
                 }
-                if let Some(taken) = taken.filter(|taken| taken.session == session) {
-                    return taken.deliveries.extend(deliveries);
+                if let Some(polled_work) = polled_work.filter(|taken| taken.session == session) {
+                    return polled_work.deliveries.extend(deliveries);
                 }
                 self.pollers.forget_deliveries(&deliveries);
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
@@ -44,7 +49,8 @@ impl DispatchLoop {
             // rely on its trigger being undelivered, but the next dispatcher may have delivered it. `SetShare` may give
             // away a share that the next dispatcher uses.
             Action::Propose { command, .. }
-                if (matches!(command, Kind::Abort(_) | Kind::SetShare(_)) || Withdrawal::is_proposal(&command))
+                if (matches!(command, Kind::Abort(_) | Kind::SetShare(_))
+                    || Withdrawal::is_withdrawal_command(&command))
                     && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
                 if let Kind::Retry(Retry { delivery: Some(report), .. }) = &command {
@@ -77,8 +83,8 @@ impl DispatchLoop {
                 );
             }
             // `owned` is the number of the topic's shards that the executor now owns.
-            Action::Assigned { session, topic, owned, version } => {
-                self.send_to_session(session, SessionMessage::Assigned { topic, owned, version });
+            Action::Assigned { session, topic, owned_shards: owned, version } => {
+                self.send_to_session(session, SessionMessage::ShardsAssigned { topic, owned, version });
             }
         }
     }

@@ -53,12 +53,12 @@ impl DispatchLoop {
                     not_started,
                     &RaftRows(&rows),
                 )?;
-                self.renewals += u64::from(!answer.extended.is_empty());
+                self.unary_renewal_count += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
             DispatchEvent::AwaitReadiness(waiter, workers) => self.add_waiter(waiter, workers),
-            DispatchEvent::Report(session, executor, outcomes) => {
+            DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_payments(&outcomes)?;
                 }
@@ -66,7 +66,7 @@ impl DispatchLoop {
                 self.decide_commit_deferral(now, Origin::Session(session), &outcomes, true)?;
                 self.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, outcomes);
             }
-            DispatchEvent::ReportByCall { executor, outcomes, can_wait, reply } => {
+            DispatchEvent::ReportOutcomesByCall { executor, outcomes, can_wait, reply } => {
                 self.report_by_call(now, executor, outcomes, can_wait, reply)?
             }
             DispatchEvent::Abort { command, generation, reply } => {
@@ -86,8 +86,8 @@ impl DispatchLoop {
                 assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
             }
             DispatchEvent::DeliveryStates { rows, reply } => {
-                let held = rows.into_iter().map(|(lane, position)| self.delivery_state(lane, position));
-                let _ = reply.send(held.collect());
+                let states = rows.into_iter().map(|(lane, position)| self.delivery_state(lane, position));
+                let _ = reply.send(states.collect());
             }
         }
         Ok(())
@@ -161,7 +161,7 @@ impl DispatchLoop {
         outcomes: &[Outcome],
         can_wait: bool,
     ) -> Result<(), StoreError> {
-        let DispatchContext { proposer, feed, clock, .. } = &self.context;
+        let DispatchContext { proposer, published_state: feed, clock, .. } = &self.context;
         // A lane commits one batch of successes at a time, so these outcomes could queue behind a deferred batch.
         if self.driver.dispatcher.has_undecided_outcomes() {
             proposer.rounds().end_deferral();

@@ -23,7 +23,7 @@ pub enum SessionMessage {
     /// The leader's decisions on outcomes that the executor reported.
     Results(Vec<OutcomeResult>),
     /// The session now owns another set of a topic's shards.
-    Assigned {
+    ShardsAssigned {
         topic: Arc<str>,
         /// The number of shards.
         owned: u32,
@@ -88,9 +88,9 @@ pub enum DispatchEvent {
     /// Waits for a change in whether topics have deliverable work, and reports the workers that poll them.
     AwaitReadiness(ReadinessWaiter, Vec<PollingWorker>),
     /// The executor with this name reports outcomes on its stream.
-    Report(SessionId, Arc<str>, Vec<Outcome>),
+    ReportOutcomes(SessionId, Arc<str>, Vec<Outcome>),
     /// An executor reports outcomes without a stream.
-    ReportByCall {
+    ReportOutcomesByCall {
         executor: Arc<str>,
         outcomes: Vec<Outcome>,
         /// Whether its workers are so idle that a later response delays no job.
@@ -136,7 +136,7 @@ pub enum ActivityRequest {
 /// The response to [`DispatchEvent::DeliveryStates`] for one row.
 #[derive(Default)]
 pub struct DeliveryState {
-    pub is_held: bool,
+    pub is_in_flight: bool,
     pub progress: Option<v1::Progress>,
 }
 

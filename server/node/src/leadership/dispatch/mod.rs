@@ -76,7 +76,7 @@ pub struct DispatchContext {
     /// The term, and the log position at which it starts.
     pub term: Term,
     pub group: raft::Group<PartitionMachine>,
-    pub feed: Arc<PublishedState>,
+    pub published_state: Arc<PublishedState>,
     pub clock: Arc<LeaderClock>,
     pub proposer: Proposer,
     /// The delay after which a trigger counts as late.
@@ -116,7 +116,7 @@ struct DispatchLoop {
     /// Polls that ask for work. They are served after the streams.
     work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     /// The number of calls that have renewed a lease without a stream.
-    renewals: u64,
+    unary_renewal_count: u64,
     /// On a virtual clock: lanes that were held back at their last poll, and until when that is certain. They wait for
     /// the grace period, in which executors report their leases to a new leader.
     lanes_in_grace: HashMap<LaneId, Uptime>,
@@ -164,7 +164,7 @@ impl DispatchLoop {
             pollers: Pollers::default(),
             readiness_waiters: Vec::new(),
             work_requests: Vec::new(),
-            renewals: 0,
+            unary_renewal_count: 0,
             lanes_in_grace: HashMap::new(),
             status_requests: Vec::new(),
             share_requests: Vec::new(),
@@ -198,7 +198,7 @@ impl DispatchLoop {
 
     /// Runs until an error occurs, and returns it.
     async fn run_until_error(&mut self, events: mpsc::Receiver<DispatchEvent>) -> String {
-        let (progress, entries) = self.context.feed.subscribe_dispatcher();
+        let (progress, entries) = self.context.published_state.subscribe_dispatcher();
         self.applied_index = progress.index;
         if let Err(error) = self.load_topics(progress.watermark.max(self.context.term.watermark)) {
             return self.halt_after_read_error(error).await;
@@ -249,7 +249,7 @@ impl DispatchLoop {
                     return self.halt_after_read_error(error).await;
                 }
             }
-            let level = self.context.feed.watch_progress().borrow().feature_level;
+            let level = self.context.published_state.watch_progress().borrow().feature_level;
             self.driver.raise_floors_if_due(elapsed, level);
         }
     }
@@ -355,7 +355,7 @@ impl DispatchLoop {
             for effect in &entry.effects {
                 if let Effect::Inserted { lane, .. } = effect
                     && lane.class() == Class::Dead
-                    && let Some(topic) = self.context.feed.topics().get(lane.topic().0 as usize)
+                    && let Some(topic) = self.context.published_state.topics().get(lane.topic().0 as usize)
                 {
                     crate::alerts::raise_for_dead_letter(topic);
                 }

@@ -67,7 +67,7 @@ fn item_count(message: &SessionMessage) -> usize {
         SessionMessage::Deliveries(deliveries) => deliveries.len(),
         SessionMessage::Results(results) => results.len(),
         SessionMessage::Extended(extended) => extended.extended.len() + extended.lost.len(),
-        SessionMessage::Assigned { .. } | SessionMessage::GoAway { .. } => 1,
+        SessionMessage::ShardsAssigned { .. } | SessionMessage::GoAway { .. } => 1,
     }
 }
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     fn message() -> SessionMessage {
-        SessionMessage::Assigned { topic: "t".into(), owned: 1, version: 1 }
+        SessionMessage::ShardsAssigned { topic: "t".into(), owned: 1, version: 1 }
     }
 
     #[tokio::test]

@@ -15,13 +15,13 @@ const CONNECTED_FOR: Duration = Duration::from_secs(5);
 /// A topic counts as served for this long after its last poll or renewal, because workers may pause between polls.
 const SERVED_FOR: Duration = Duration::from_secs(600);
 /// The number of served topics that are remembered. Further ones count only while their worker is connected.
-const SERVED_MAX: usize = 4_096;
+const SERVED_TOPICS_MAX: usize = 4_096;
 /// The number of workers that are remembered. A new one replaces the one that has been silent for the longest time.
 const POLLERS_MAX: usize = 1_024;
 /// The number of topics that are remembered for each worker. One poll may name as many.
 const TOPICS_MAX: usize = 64;
 /// Deliveries that have ended are dropped when the table has doubled, and has at least this many entries.
-const PRUNE_FROM: usize = 1_024;
+const PRUNE_LEN_MIN: usize = 1_024;
 /// The session of every polling worker in a status. The dispatcher numbers its own from 1.
 const POLLER_SESSION: SessionId = SessionId(0);
 
@@ -101,12 +101,12 @@ impl Pollers {
     pub fn record_activity(&mut self, now: Instant, name: PollerName, activity: PollerActivity) {
         match activity {
             PollerActivity::Poll(topics) => {
-                self.mark_served(now, &name.namespace, &topics);
+                self.mark_topics_polled(now, &name.namespace, &topics);
                 // 0 keeps the known number of handlers.
                 self.record_poll(now, name, &topics, 0);
             }
             PollerActivity::Renewal(topic) => {
-                self.mark_served(now, &name.namespace, topic.as_slice());
+                self.mark_topics_polled(now, &name.namespace, topic.as_slice());
                 self.mark_connected(now, name).add_topics(now, topic.as_slice(), 0);
             }
         }
@@ -164,10 +164,10 @@ impl Pollers {
     }
 
     /// Records that a worker has polled these topics, or has renewed a lease of theirs.
-    pub fn mark_served(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
+    pub fn mark_topics_polled(&mut self, now: Instant, namespace: &Arc<str>, topics: &[Arc<str>]) {
         for topic in topics {
             let served = (namespace.clone(), topic.clone());
-            if self.last_poll_by_topic.len() < SERVED_MAX || self.last_poll_by_topic.contains_key(&served) {
+            if self.last_poll_by_topic.len() < SERVED_TOPICS_MAX || self.last_poll_by_topic.contains_key(&served) {
                 self.last_poll_by_topic.insert(served, now);
             }
         }
@@ -203,18 +203,18 @@ impl Pollers {
         &mut self,
         name: &PollerName,
         deliveries: &[Delivery],
-        is_held: impl Fn(LaneId, Position) -> bool,
+        is_in_flight: impl Fn(LaneId, Position) -> bool,
     ) {
         let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
         self.worker_by_row.extend(rows.map(|row| (row, name.clone())));
-        if self.worker_by_row.len() >= self.prune_at_len.max(PRUNE_FROM) {
-            self.prune(is_held);
+        if self.worker_by_row.len() >= self.prune_at_len.max(PRUNE_LEN_MIN) {
+            self.prune(is_in_flight);
         }
     }
 
     /// Forgets the deliveries that are no longer in flight.
-    pub fn prune(&mut self, is_held: impl Fn(LaneId, Position) -> bool) {
-        self.worker_by_row.retain(|(lane, position), _| is_held(*lane, *position));
+    pub fn prune(&mut self, is_in_flight: impl Fn(LaneId, Position) -> bool) {
+        self.worker_by_row.retain(|(lane, position), _| is_in_flight(*lane, *position));
         self.prune_at_len = 2 * self.worker_by_row.len();
     }
 
@@ -262,7 +262,7 @@ pub(crate) fn idle_status() -> Status {
         sessions: Vec::new(),
         lanes: Vec::new(),
         undecided_outcomes: 0,
-        held: 0,
+        dispatched: 0,
         disconnected_work: Default::default(),
         polled_work: Default::default(),
         ready_bytes: 0,
@@ -320,7 +320,7 @@ mod tests {
             topic: topic.into(),
             ready: 1,
             may_have_unread: false,
-            held: 0,
+            dispatched: 0,
             oldest: None,
             oldest_ready: None,
             wait_cause: Some(WaitCause::NoExecutor),
@@ -343,10 +343,10 @@ mod tests {
         assert_eq!(pollers.served_topics(at(599)).len(), 2);
         let only_b: TopicName = ("shop".into(), "b".into());
         assert_eq!(pollers.served_topics(at(600)), [only_b]);
-        for number in 0..2 * SERVED_MAX {
+        for number in 0..2 * SERVED_TOPICS_MAX {
             pollers.record_activity(at(601), name("w"), poll(&[&format!("topic-{number}")]));
         }
-        assert_eq!(pollers.served_topics(at(601)).len(), SERVED_MAX);
+        assert_eq!(pollers.served_topics(at(601)).len(), SERVED_TOPICS_MAX);
     }
 
     #[test]

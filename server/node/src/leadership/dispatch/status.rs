@@ -48,7 +48,7 @@ impl DispatchLoop {
                 wake = wake.into_iter().chain([until]).min();
             }
         }
-        let topics = self.context.feed.topics();
+        let topics = self.context.published_state.topics();
         let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
         self.pollers.prune(|lane, position| self.driver.dispatcher.has_lease(lane, position));
@@ -69,7 +69,7 @@ impl DispatchLoop {
             lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,
             is_proposing,
-            renewals: self.renewals,
+            renewals: self.unary_renewal_count,
             next_wake: wake.map(|at| now.time.after(at.since(now.uptime))),
         }
     }
@@ -115,7 +115,7 @@ impl DispatchLoop {
     pub(super) fn delivery_state(&self, lane: LaneId, position: Position) -> DeliveryState {
         let dispatcher = &self.driver.dispatcher;
         DeliveryState {
-            is_held: dispatcher.has_lease(lane, position),
+            is_in_flight: dispatcher.has_lease(lane, position),
             progress: dispatcher.progress(lane, position).map(progress_to_proto),
         }
     }

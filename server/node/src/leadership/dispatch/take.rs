@@ -21,7 +21,7 @@ pub struct TakenWork {
 
 impl TakenWork {
     /// Leaves the leases with the caller of the poll.
-    pub fn confirm(mut self) {
+    pub fn keep_leases(mut self) {
         self.return_to = None;
     }
 }
@@ -77,7 +77,7 @@ mod tests {
         let (handle, mut events) = DispatcherHandle::new(1);
         handle.send(0, DispatchEvent::Drain(SessionId(1))).await.expect("there is room for one");
         let work = |session| TakenWork { partition: 0, deliveries: vec![], session, return_to: Some(handle.clone()) };
-        work(SessionId(2)).confirm();
+        work(SessionId(2)).keep_leases();
         drop(work(SessionId(3)));
         assert!(matches!(events.recv().await, Some(DispatchEvent::Drain(SessionId(1)))));
         assert!(matches!(events.recv().await, Some(DispatchEvent::AbandonPoll(SessionId(3)))));

@@ -36,7 +36,7 @@ impl DispatcherThread {
     }
 
     /// Waits until the dispatcher ends by itself.
-    pub async fn ended(&mut self) {
+    pub async fn wait_until_ended(&mut self) {
         let _ = (&mut self.ended).await;
     }
 

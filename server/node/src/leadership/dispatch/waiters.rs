@@ -55,7 +55,7 @@ impl DispatchLoop {
     pub(super) fn add_waiter(&mut self, waiter: ReadinessWaiter, workers: Vec<PollingWorker>) {
         let now = Instant::now();
         if !workers.is_empty() {
-            self.pollers.mark_served(now, &waiter.namespace, &waiter.topics);
+            self.pollers.mark_topics_polled(now, &waiter.namespace, &waiter.topics);
         }
         for worker in workers {
             let name = PollerName { namespace: waiter.namespace.clone(), executor: worker.executor.into() };

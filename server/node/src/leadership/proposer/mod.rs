@@ -80,7 +80,7 @@ pub struct TermContext<'a> {
     pub published_state: &'a PublishedState,
     pub clock: &'a LeaderClock,
     /// The feature level that all members support.
-    pub common_level: &'a CommonFeatureLevel,
+    pub common_feature_level: &'a CommonFeatureLevel,
     pub find_missed_pauses: &'a FindMissedPauses,
 }
 
@@ -95,7 +95,7 @@ impl TermContext<'_> {
     /// Returns the feature level for a new entry. It is never below that of the last applied entry, which may be newer
     /// than the members' reports.
     fn feature_level(&self) -> u32 {
-        self.common_level.in_term(self.term).max(self.published_state.watch_progress().borrow().feature_level)
+        self.common_feature_level.in_term(self.term).max(self.published_state.watch_progress().borrow().feature_level)
     }
 }
 

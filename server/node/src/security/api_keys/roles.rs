@@ -52,7 +52,10 @@ impl Role {
             Role::Node => true,
             Role::Operator => !is_role_declared("node", path),
             Role::Application => Service.may_call(path) || Executor.may_call(path),
-            _ => is_role_declared(self.name(), path) || listed_roles(path).is_some_and(|roles| roles.contains(&self)),
+            _ => {
+                is_role_declared(self.name(), path)
+                    || roles_of_undeclared_method(path).is_some_and(|roles| roles.contains(&self))
+            }
         }
     }
 }
@@ -66,7 +69,7 @@ pub fn is_role_declared(role: &str, path: &str) -> bool {
 pub fn allows_session_token(path: &str) -> bool {
     is_role_declared("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
-            && listed_roles(path).is_some()
+            && roles_of_undeclared_method(path).is_some()
 }
 
 const ALL_ROLES: &[Role] = &[Service, Executor, Shop, Reader, Marketer, Role::Support];
@@ -99,7 +102,7 @@ const UNDECLARED_METHOD_ROLES: &[ServiceMethods] = &[
 ];
 
 /// Returns the roles that may call a method, or `None` if the table does not list it.
-fn listed_roles(path: &str) -> Option<&'static [Role]> {
+fn roles_of_undeclared_method(path: &str) -> Option<&'static [Role]> {
     if path == "/metrics" {
         return Some(&[Reader]);
     }

@@ -15,10 +15,10 @@ impl ApiKeys {
     }
 
     /// Returns the key for which `text` was signed, unless the key was removed or changed since.
-    pub fn verify_signature(&self, id: &str, text: &str, signature: &str) -> Option<Arc<ApiKey>> {
+    pub fn verify_signature(&self, key_id: &str, text: &str, signature: &str) -> Option<Arc<ApiKey>> {
         let file = self.current_file()?;
         let signature = hex::decode(signature).ok()?;
-        let key = file.keys.get(id)?;
+        let key = file.keys.get(key_id)?;
         let mut signers = file.node_secrets.iter().filter_map(|secret| signer(secret, key, text));
         signers.any(|signer| signer.verify_slice(&signature).is_ok()).then(|| key.clone())
     }

@@ -60,9 +60,9 @@ impl Certificates {
         self.own.get()
     }
 
-    pub fn reload(&self) {
-        self.own.reload();
-        self.public.iter().for_each(|public| public.reload());
+    pub fn poll_files(&self) {
+        self.own.poll_files();
+        self.public.iter().for_each(|public| public.poll_files());
     }
 
     /// Returns the errors of changed files that were rejected.

@@ -74,7 +74,7 @@ impl Tls {
     /// Reads the files. A change takes effect when two calls in a row have seen it, because a certificate and its key
     /// are replaced one after the other.
     pub(crate) fn poll_files(&self) {
-        self.certificates.iter().for_each(Certificates::reload);
+        self.certificates.iter().for_each(Certificates::poll_files);
     }
 
     /// Accepts a connection to the client port. Responses that are ready together are sent in one write.
@@ -178,11 +178,11 @@ impl Tls {
         for (file, seconds) in self.certificates.iter().flat_map(Certificates::seconds_until_expiry) {
             page.add_sample(&[("file", file.into())], seconds as f64);
         }
-        page.begin_counter(metrics::PLAIN_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
+        page.begin_counter(metrics::PLAINTEXT_CONNECTIONS, "Accepted connections without TLS. Labels: port.");
         for (port, count) in self.plain_counts() {
             page.add_sample(&[("port", port.into())], count.0.load(Ordering::Relaxed) as f64);
         }
-        page.begin_gauge(metrics::PLAIN_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
+        page.begin_gauge(metrics::PLAINTEXT_CONNECTIONS_OPEN, "Open connections without TLS. Labels: port.");
         for (port, count) in self.plain_counts() {
             page.add_sample(&[("port", port.into())], count.open_count() as f64);
         }

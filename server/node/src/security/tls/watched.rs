@@ -48,7 +48,7 @@ impl<T> WatchedFiles<T> {
 
     /// Reads the files. A change takes effect only when two calls in a row see it, because a certificate and its key
     /// are replaced one after the other.
-    pub fn reload(&self) {
+    pub fn poll_files(&self) {
         let contents = read(&self.files);
         let mut state = self.state.lock();
         if contents != state.last_read {

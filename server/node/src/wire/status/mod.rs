@@ -129,7 +129,7 @@ pub fn to_status_message(error: Error) -> pb::Status {
 
 fn describe_exceeded_quota(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
     let (quota, limit, used) = match exceeded {
-        ExceededQuota::Pending { limit, used } | ExceededQuota::Undecided { limit, used } => {
+        ExceededQuota::Pending { limit, used } | ExceededQuota::PendingOrInFlight { limit, used } => {
             ("pending_max", limit, used)
         }
         ExceededQuota::Rate { limit, used, .. } => ("schedules_per_second", limit, used),

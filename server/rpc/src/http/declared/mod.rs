@@ -87,13 +87,21 @@ pub(super) fn routes(gateway: &Gateway) -> Router<HttpState> {
                                   Query(query): Query<Vec<(String, String)>>,
                                   key: IdempotencyKey,
                                   JsonBody(body): JsonBody| {
-                answer(api, handler, head, path_params, query, key, body)
+                handle_request(api, handler, head, path_params, query, key, body)
             };
             let without_body = move |State(api): State<HttpState>,
                                      head: RequestHead,
                                      Path(path_params): Path<PathParams>,
                                      Query(query): Query<Vec<(String, String)>>| {
-                answer(api, handler_without_body, head, path_params, query, IdempotencyKey::default(), String::new())
+                handle_request(
+                    api,
+                    handler_without_body,
+                    head,
+                    path_params,
+                    query,
+                    IdempotencyKey::default(),
+                    String::new(),
+                )
             };
             // `call.body` names the request field that is the HTTP body, and is empty if there is no body.
             let method_router = if call.body.is_empty() { on(verb, without_body) } else { on(verb, with_body) };
@@ -132,7 +140,7 @@ fn fields_in_path(template: &str) -> impl Iterator<Item = &str> {
     template.split(['{', '}']).skip(1).step_by(2)
 }
 
-async fn answer(
+async fn handle_request(
     api: HttpState,
     handler: Arc<CallHandler>,
     head: RequestHead,

@@ -76,16 +76,16 @@ impl Field {
     }
 
     /// Returns a warning if the matches of an item are not always its step apart, as with `*/7` in the minute field.
-    pub fn step_warning(&self, item: &str) -> Option<String> {
+    pub fn uneven_step_warning(&self, item: &str) -> Option<String> {
         let Field { name, period, .. } = self;
         let (range, step) = item.split_once('/')?;
         let step = step.parse::<i32>().ok().filter(|step| *step > 1)?;
         let cycle = i32::from(self.cycle_length);
         let unit = if *self == WEEKDAY { "day" } else { name };
-        let is_whole = !range.contains('-') || range == format!("{}-{}", self.min, self.max);
+        let covers_whole_field = !range.contains('-') || range == format!("{}-{}", self.min, self.max);
         let effect = if step > cycle {
             format!("matches once every {period}, not every {step} {unit}s")
-        } else if is_whole && (cycle % step != 0 || *self == DAY) {
+        } else if covers_whole_field && (cycle % step != 0 || *self == DAY) {
             format!("starts again every {period}, so its matches are not always {step} {unit}s apart")
         } else {
             return None;

@@ -105,7 +105,7 @@ impl Cron {
             for item in text.split(',') {
                 let ignored =
                     if self.dialect == Dialect::Quartz { quartz::ignored_part_warning(kind, item) } else { None };
-                warnings.extend(ignored.or_else(|| kind.step_warning(item)));
+                warnings.extend(ignored.or_else(|| kind.uneven_step_warning(item)));
             }
         }
         if self.dialect == Dialect::Unix && self.is_dialect_inferred {

@@ -96,7 +96,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                 .map(minute_to_proto)
                 .filter(|step| step.completed + step.failed + step.waiting > 0)
                 .collect(),
-            step: Some(wire::delay_to_proto(Delay::from_millis(MinuteActivity::MS))),
+            step: Some(wire::delay_to_proto(Delay::from_millis(MinuteActivity::MINUTE_MS))),
             since: timestamp_field_from_ms(retained_from_ms.max(first_node_started_ms)),
             as_of: timestamp_field_from_ms(now.as_millis()),
             executors: executors.into_values().collect(),
@@ -111,7 +111,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
 }
 
 fn minute_to_proto(minute: &MinuteActivity) -> v1::ActivityStep {
-    let waiting = minute.waiting.iter().copied().max().unwrap_or(0);
+    let waiting = minute.backlog_samples.iter().copied().max().unwrap_or(0);
     v1::ActivityStep {
         start: timestamp_field_from_ms(minute.start_ms),
         completed: minute.completed,
@@ -217,14 +217,14 @@ impl TopicActivityQuery {
     async fn executors(&self, partition: &Partition) -> Option<Vec<v1::TopicExecutor>> {
         let namespace = self.namespace.clone();
         let topic = self.topic.clone();
-        let holders = sampling::ask_dispatcher(partition, |reply| ActivityRequest::InFlightByExecutor {
+        let lease_counts = sampling::ask_dispatcher(partition, |reply| ActivityRequest::InFlightByExecutor {
             namespace,
             topic,
             reply,
         });
-        let (holders, dispatch_state) = tokio::join!(holders, backlog::dispatch_status(partition));
-        let leases_by_executor = holders?;
-        let sessions = dispatch_state?.dispatcher.sessions;
+        let (lease_counts, dispatch_status) = tokio::join!(lease_counts, backlog::dispatch_status(partition));
+        let leases_by_executor = lease_counts?;
+        let sessions = dispatch_status?.dispatcher.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
             let is_subscribed = session.subscribed.iter().any(|name| **name == self.topic);

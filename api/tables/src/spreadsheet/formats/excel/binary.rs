@@ -8,11 +8,11 @@ pub struct FieldReader<'a>(pub &'a [u8]);
 
 impl<'a> FieldReader<'a> {
     pub fn bytes(&mut self, count: usize) -> Result<&'a [u8], Message> {
-        self.0.split_off(..count).ok_or_else(too_short)
+        self.0.split_off(..count).ok_or_else(record_too_short_error)
     }
 
     pub fn array<const N: usize>(&mut self) -> Result<[u8; N], Message> {
-        self.bytes(N)?.try_into().map_err(|_| too_short())
+        self.bytes(N)?.try_into().map_err(|_| record_too_short_error())
     }
 
     pub fn u8(&mut self) -> Result<u8, Message> {
@@ -42,7 +42,7 @@ impl<'a> FieldReader<'a> {
     }
 }
 
-pub fn too_short() -> Message {
+pub fn record_too_short_error() -> Message {
     damaged_file_error("a workbook", "a record is too short")
 }
 
@@ -54,7 +54,7 @@ pub fn utf16_text(units: impl IntoIterator<Item = u16>) -> String {
     char::decode_utf16(units).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 
-pub fn error_text(code: u8) -> &'static str {
+pub fn cell_error_text(code: u8) -> &'static str {
     match code {
         0x00 => "#NULL!",
         0x07 => "#DIV/0!",

@@ -53,10 +53,10 @@ impl Styles {
 
     /// Returns the text of a number, which may be a date or a time.
     pub fn format_number(&self, number: f64, style: u32) -> String {
-        let clock = || format_hh_mm_ss((number * 86_400.0).round() as i64);
+        let time_text = || format_hh_mm_ss((number * 86_400.0).round() as i64);
         match self.number_format_of(style) {
-            NumberFormat::Duration => clock(),
-            NumberFormat::Date if number <= 1.0 => clock(),
+            NumberFormat::Duration => time_text(),
+            NumberFormat::Date if number <= 1.0 => time_text(),
             NumberFormat::Date => self.date_text(number).unwrap_or_else(|| number_text(number)),
             NumberFormat::Number | NumberFormat::Code(_) => number_text(number),
         }
@@ -94,11 +94,11 @@ impl Styles {
         };
         let millis = (days < DAYS_END).then(|| (days.fract() * DAY_MILLIS as f64).round() as i64)?;
         let day = epoch.checked_add(Span::new().try_days(days as i64 + millis / DAY_MILLIS).ok()?).ok()?;
-        let clock = || format_hh_mm_ss(millis / 1_000);
+        let time_text = || format_hh_mm_ss(millis / 1_000);
         Some(match (millis % DAY_MILLIS, millis % 1_000) {
             (0, _) => day.to_string(),
-            (_, 0) => format!("{day} {}", clock()),
-            (_, milli) => format!("{day} {}.{milli:03}", clock()),
+            (_, 0) => format!("{day} {}", time_text()),
+            (_, milli) => format!("{day} {}.{milli:03}", time_text()),
         })
     }
 }

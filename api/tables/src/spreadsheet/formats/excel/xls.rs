@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use encoding_rs::Encoding;
 
-use super::binary::{FieldReader, error_text, too_short, utf16_text, utf16_units};
+use super::binary::{FieldReader, cell_error_text, record_too_short_error, utf16_text, utf16_units};
 use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
 use crate::spreadsheet::budget::Budget;
@@ -27,7 +27,7 @@ const SHEET: u32 = 0x0085;
 const PACKED_NUMBERS: u32 = 0x00bd;
 const RICH_TEXT: u32 = 0x00d6;
 const STYLE: u32 = 0x00e0;
-const MERGED: u32 = 0x00e5;
+const MERGED_CELLS: u32 = 0x00e5;
 const SHARED_TEXT_TABLE: u32 = 0x00fc;
 const SHARED_TEXT: u32 = 0x00fd;
 const NUMBER: u32 = 0x0203;
@@ -54,7 +54,7 @@ pub fn read(bytes: &[u8], chooser: &mut SheetChooser<'_>) -> Result<(), Message>
     let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
     workbook.read_sheets(chooser, |offset, sheet| {
         sheet.warnings.push(ignored_formatting_warning("xls"));
-        let records = stream.get(offset..).ok_or_else(too_short)?;
+        let records = stream.get(offset..).ok_or_else(record_too_short_error)?;
         for CellRecord { row, column, offset } in find_cells(records, sheet)? {
             let record = Record::parse_first(&records[offset as usize..])?;
             put_cells(record, (row.into(), column.into()), &workbook, text_encoding, sheet)?;
@@ -149,7 +149,7 @@ fn read_shared_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTe
         let phonetic_bytes = if flags & 4 == 0 { 0 } else { fields.u32()? };
         let units = record.read_utf16(length as usize, flags);
         if units.len() < length as usize {
-            return Err(too_short());
+            return Err(record_too_short_error());
         }
         texts.push(&utf16_text(units), budget)?;
         record.skip(4 * font_runs as usize + phonetic_bytes as usize);
@@ -175,7 +175,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
     while !rest.is_empty() {
         let offset = (records.len() - rest.len()) as u32;
         let record = Record::parse_first(rest)?;
-        sheet.budget.charge_unpacked(rest.len() - record.rest.len())?;
+        sheet.budget.charge_uncompressed_bytes(rest.len() - record.rest.len())?;
         rest = record.rest;
         let mut fields = record.fields;
         match record.kind {
@@ -183,7 +183,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
             END if depth <= 1 => break,
             END => depth -= 1,
             _ if depth > 1 => {}
-            MERGED => {
+            MERGED_CELLS => {
                 for _ in 0..fields.u16_as_u32()? {
                     let row = fields.u16_as_u32()?;
                     let last_row = fields.u16_as_u32()?;
@@ -238,13 +238,13 @@ fn put_cells(
         SHARED_TEXT => return sheet.put_shared_text(row, column, &workbook.shared_texts, fields.u32()?),
         BOOLEAN_OR_ERROR => match fields.array()? {
             [value, 0] => boolean_text(value != 0).to_owned(),
-            [code, _] => error_text(code).to_owned(),
+            [code, _] => cell_error_text(code).to_owned(),
         },
         // A result that ends with 0xffff is not a number. Its first byte is then its type: 1 for a boolean, and 2 for
         // an error.
         FORMULA => match fields.array::<8>()? {
             [1, _, value, .., 0xff, 0xff] => boolean_text(value != 0).to_owned(),
-            [2, _, code, .., 0xff, 0xff] => error_text(code).to_owned(),
+            [2, _, code, .., 0xff, 0xff] => cell_error_text(code).to_owned(),
             // The result is empty, or a text in the next record.
             [.., 0xff, 0xff] => return Ok(()),
             bits => styles.format_number(f64::from_le_bytes(bits), style),

@@ -3,7 +3,7 @@
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
 
-use super::binary::{FieldReader, error_text, utf16_text, utf16_units};
+use super::binary::{FieldReader, cell_error_text, utf16_text, utf16_units};
 use super::relations::Relations;
 use super::styles::Styles;
 use super::{Workbook, boolean_text, ignored_formatting_warning};
@@ -165,7 +165,7 @@ fn put_cell(
     let text = match kind {
         PACKED_NUMBER => workbook.styles.format_number(fields.packed_number()?, style),
         NUMBER | FORMULA_NUMBER => workbook.styles.format_number(fields.f64()?, style),
-        ERROR | FORMULA_ERROR => error_text(fields.u8()?).to_owned(),
+        ERROR | FORMULA_ERROR => cell_error_text(fields.u8()?).to_owned(),
         BOOLEAN | FORMULA_BOOLEAN => boolean_text(fields.u8()? != 0).to_owned(),
         TEXT | FORMULA_TEXT => read_text(&mut fields)?,
         SHARED_TEXT => return workbook.put_shared_text(sheet, (row, column), fields.u32()?),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use input::number::grouped;
+use input::number::format_with_commas;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -169,7 +169,7 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
     let has_current_counts = snapshot.has_current_counts();
     let all_leaders_responded = snapshot.all_leaders_responded();
     let sum = |value_of: fn(&PartitionSummary) -> u64| {
-        text_or_question_mark(has_current_counts, grouped(snapshot.sum(value_of)))
+        text_or_question_mark(has_current_counts, format_with_commas(snapshot.sum(value_of)))
     };
     let rate = |value_of: fn(&PartitionSummary) -> Option<f64>| {
         text_or_question_mark(has_current_counts, format_rate(snapshot.total_rate(value_of)))
@@ -197,11 +197,11 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
         text_or_question_mark(all_leaders_responded, snapshot.executors.len().to_string()),
         text_or_question_mark(
             all_leaders_responded,
-            grouped(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())
+            format_with_commas(snapshot.executors.iter().map(|executor| executor.in_flight).sum::<u64>())
         ),
         text_or_question_mark(
             all_leaders_responded,
-            grouped(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())
+            format_with_commas(snapshot.executors.iter().map(|executor| executor.credit).sum::<u64>())
         ),
     );
     let title = Line::from(vec![
@@ -222,7 +222,11 @@ fn draw_forecast(view: &View, snapshot: &ClusterSnapshot, style: &Styles, frame:
     let total: u64 = cells.iter().sum();
     let title = match cells.is_empty() {
         true => format!("due in the next {span_name}: unknown"),
-        false => format!("due in the next {span_name}: {}, at most {} a {step_name}", grouped(total), grouped(largest)),
+        false => format!(
+            "due in the next {span_name}: {}, at most {} a {step_name}",
+            format_with_commas(total),
+            format_with_commas(largest)
+        ),
     };
     let [top, chart] = Layout::vertical([Constraint::Length(1), Constraint::Fill(1)]).areas(area);
     frame.render_widget(Paragraph::new(Line::styled(title, style.bold())), top);
@@ -289,16 +293,16 @@ fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String
 /// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, except
 /// that the lag may have four characters and the health nine.
 fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String> {
-    let number = |value: u64, columns: usize| {
-        if is_narrow { text_fit::abbreviate_count(value, columns) } else { value.to_string() }
+    let number = |value: u64, width_max: usize| {
+        if is_narrow { text_fit::abbreviate_count(value, width_max) } else { value.to_string() }
     };
-    let count = |value: u64, columns: usize| match grouped(value) {
-        text if is_narrow && text.len() > columns => text_fit::abbreviate_count(value, columns),
+    let count = |value: u64, width_max: usize| match format_with_commas(value) {
+        text if is_narrow && text.len() > width_max => text_fit::abbreviate_count(value, width_max),
         text => text,
     };
-    let rate = |rate: Option<f64>, columns: usize| match rate {
+    let rate = |rate: Option<f64>, width_max: usize| match rate {
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates are not negative")]
-        Some(rate) if rate >= 10.0 => count(rate.round() as u64, columns),
+        Some(rate) if rate >= 10.0 => count(rate.round() as u64, width_max),
         rate => format_rate(rate),
     };
     let oldest = match partition.oldest_overdue_age.map_or_else(|| "-".to_owned(), format_age) {
@@ -340,8 +344,8 @@ fn executor_lines<'a>(snapshot: &ClusterSnapshot, style: &Styles, area: Rect) ->
             vec![
                 truncate_to_width(&escape_controls(&executor.executor), (width / 3).min(32)),
                 executor.partition_count.to_string(),
-                grouped(executor.in_flight),
-                grouped(executor.credit),
+                format_with_commas(executor.in_flight),
+                format_with_commas(executor.credit),
                 escape_controls(&topics.join(",")),
             ]
         })
@@ -427,7 +431,7 @@ fn format_rate(rate: Option<f64>) -> String {
         None => "-".into(),
         Some(rate) if rate < 10.0 && rate > 0.0 => format!("{rate:.1}"),
         #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "rates are not negative")]
-        Some(rate) => grouped(rate.round() as u64),
+        Some(rate) => format_with_commas(rate.round() as u64),
     }
 }
 

@@ -9,7 +9,7 @@ const EXPECTED_CALENDAR: &str = "expected a calendar, from BEGIN:VCALENDAR to EN
 /// A VEVENT, without the components in it.
 #[derive(Debug)]
 pub struct Event<'a> {
-    line: usize,
+    first_line_number: usize,
     properties: Vec<Property<'a>>,
 }
 
@@ -50,7 +50,7 @@ impl<'a> Event<'a> {
             None => format!("{:?}, ", truncate_to_width(text, 20)),
         });
         let summary = truncate_to_width(&input::text::normalize_line(&self.unescaped_text("SUMMARY")), 40);
-        format!("event {summary:?} ({}line {}): {error}", start.unwrap_or_default(), self.line)
+        format!("event {summary:?} ({}line {}): {error}", start.unwrap_or_default(), self.first_line_number)
     }
 }
 
@@ -137,7 +137,7 @@ impl<'a> Parser<'a> {
             None if begins("VCALENDAR") => self.has_calendar = true,
             None => return Err(EXPECTED_CALENDAR.to_owned()),
             Some(_) if begins("VEVENT") && self.open_components.len() == 1 => {
-                self.event = Some(Event { line, properties: Vec::new() });
+                self.event = Some(Event { first_line_number: line, properties: Vec::new() });
             }
             Some(component) if begins("VEVENT") || begins("VCALENDAR") => return unexpected(component),
             Some(_) if has_name("BEGIN") && self.open_components.len() == DEPTH_MAX => {

@@ -153,7 +153,7 @@ impl DayReader<'_> {
         };
         let text = |field| {
             let (lunar_prefix, text) = self.lunar.prefix_and_date(row, field)?;
-            Ok::<_, String>(format!("{lunar_prefix}{}", cell::expand_scientific(text)))
+            Ok::<_, String>(format!("{lunar_prefix}{}", cell::expand_scientific_notation(text)))
         };
         let to_row_error = |field| move |error: Error| row.invalid_value_error(field, &error.expected_input());
         let start = text(DayField::Date)?;

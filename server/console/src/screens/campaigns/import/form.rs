@@ -176,8 +176,8 @@ pub fn file_and_options_hash(cx: &Cx) -> String {
 ///
 /// A *restart* schedules a row again whose trigger was cancelled. With an empty `restarts_fingerprint`, the button
 /// schedules only the new rows. With the fingerprint of the cancelled rows, it schedules those too.
-pub fn confirmation_token(digest: &str, restarts: &str) -> String {
-    if restarts.is_empty() { digest.to_owned() } else { format!("{digest}-{restarts}") }
+pub fn confirmation_token(input_hash: &str, restarts_fingerprint: &str) -> String {
+    if restarts_fingerprint.is_empty() { input_hash.to_owned() } else { format!("{input_hash}-{restarts_fingerprint}") }
 }
 
 /// Returns the fingerprint of the cancelled rows from the pressed button's [`confirmation_token`]: `Some("")` if only

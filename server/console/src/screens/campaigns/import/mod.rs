@@ -41,9 +41,9 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)))?;
     calls::compare_with_cluster(cx, &mut rows, &mut worker).await?;
 
-    let wrong_count = rows.count(Outcome::Invalid);
+    let invalid_count = rows.count(Outcome::Invalid);
     let stage = match confirmed_fingerprint {
-        _ if wrong_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasInvalidRows,
+        _ if invalid_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasInvalidRows,
         // Rows that were cancelled after the dry run change the fingerprint, and need a new confirmation. Otherwise a
         // form that is sent twice would undo their cancellation.
         Some(fingerprint)
@@ -65,10 +65,12 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         let new = rows.count(Outcome::Ready) - rows.restartable_rows.len();
         let restarts = rows.restartable_rows.len();
         let repeated = if restarts == 0 { String::new() } else { format!(" repeated={restarts}") };
-        let subject =
-            format!("sha256={sha256} new={new}{repeated} existing={existing} wrong={wrong_count} campaign={campaign}");
+        let audit_details = format!(
+            "sha256={sha256} new={new}{repeated} existing={existing} wrong={invalid_count} campaign={campaign}"
+        );
         // A failure to send is already in the results of the rows, so the returned error is only audited.
-        let _ = cx.with_audit_entry("Import", &subject, calls::schedule_ready_rows(cx, &mut rows, &mut worker)).await;
+        let _ =
+            cx.with_audit_entry("Import", &audit_details, calls::schedule_ready_rows(cx, &mut rows, &mut worker)).await;
     }
     let mut blocks = report::blocks(cx, &rows, stage, topic_warning);
     if stage == ImportStage::AwaitingConfirmation {

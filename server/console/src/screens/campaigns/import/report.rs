@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use base64::Engine;
-use input::number::grouped;
+use input::number::format_with_commas;
 use tables::import::entry::{Outcome, ReportEntry, to_csv, to_translated_csv};
 use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
@@ -31,7 +31,7 @@ pub enum ImportStage {
 pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Option<Notice>) -> Vec<Block> {
     let mut blocks = vec![summary(cx, rows, stage).into()];
     blocks.extend(topic_warning.map(Block::from));
-    blocks.extend(restarts_warning(cx, rows).filter(|_| stage != ImportStage::Sent).map(Block::from));
+    blocks.extend(cancelled_rows_warning(cx, rows).filter(|_| stage != ImportStage::Sent).map(Block::from));
     blocks.extend(dead_letters_warning(cx, rows).map(Block::from));
     if !rows.warnings.is_empty() {
         let title =
@@ -118,7 +118,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
 }
 
 /// Returns the warning about rows that were cancelled, with the history of the first.
-fn restarts_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
+fn cancelled_rows_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
     let ReportEntry { row_number: row, detail, .. } = &rows.entries[*rows.restartable_rows.keys().next()?];
     let count = cx.format_count(rows.restartable_rows.len() as u64, "개", "row");
     let title = tr!(cx, "이전에 취소된 행: {count}", "Cancelled before: {count}");
@@ -153,7 +153,9 @@ fn outcome_counts_block(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block
         let is_cancelled = entry.outcome == Outcome::Ready && rows.restartable_rows.contains_key(&index);
         *counts.entry(if is_cancelled { Outcome::CancelledEarlier } else { entry.outcome }).or_default() += 1;
     }
-    Block::figures(counts.into_iter().map(|(outcome, count)| Figure::new(outcome_name(cx, outcome), grouped(count))))
+    Block::figures(
+        counts.into_iter().map(|(outcome, count)| Figure::new(outcome_name(cx, outcome), format_with_commas(count))),
+    )
 }
 
 fn file_details_block(cx: &Cx, rows: &ImportRows) -> Block {

@@ -4,7 +4,9 @@
 use bytes::Bytes;
 use checkers::gifts::history::{self, Outcome, Request, State};
 use client::Error;
-use domain::gift::{Accept, Cancel, Edit, Party, Redeem, Reserve, Support, SupportAction, SupportCommand, Transfer};
+use domain::gift::{
+    Accept, Cancel, Edit, GiftSupportBusiness, Party, Redeem, Reserve, SupportAction, SupportCommand, Transfer,
+};
 use domain::payment::PaymentAuthorization as Payment;
 use domain::product::Product;
 use domain::{Business as _, BusinessCommand, Command, Kind, Refusal, Reply};
@@ -189,7 +191,7 @@ impl Gifts {
             kind: Some(kind),
             secrets: None,
         };
-        Some((gift, asked, Kind::Business(BusinessCommand::wrap::<Support>(&command))))
+        Some((gift, asked, Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))))
     }
 
     fn transfer(&mut self, request: Bytes) -> Chosen {
@@ -212,7 +214,7 @@ impl Gifts {
 #[must_use]
 pub fn is_support(command: &Business) -> bool {
     let kind = Command::decode(command.body.clone()).ok().and_then(|command| command.kind);
-    matches!(kind, Some(Kind::Business(own)) if own.business == Support::NUMBER)
+    matches!(kind, Some(Kind::Business(own)) if own.business == GiftSupportBusiness::NUMBER)
 }
 
 fn request_id(gifts: &mut Gifts) -> Bytes {
@@ -251,7 +253,9 @@ pub fn outcome(request: &Request, answer: &Result<Response, Error>, otherwise: O
 fn done(request: &Request, reply: Reply) -> (Outcome, Option<Bytes>) {
     let (log_index, replayed) = (reply.log_index, reply.replayed);
     let gift = match request {
-        Request::Resend | Request::Refund => reply.decode_business_answer::<Support>().unwrap_or_default().answer,
+        Request::Resend | Request::Refund => {
+            reply.decode_business_answer::<GiftSupportBusiness>().unwrap_or_default().answer
+        }
         _ => reply.gift.unwrap_or_default(),
     };
     let shown = match request {

@@ -131,7 +131,7 @@ impl Sending {
             channel,
             nonce: self.nonce,
         }];
-        Next::Command(Box::new(super::upkeep::kind(&prepared::Command { begin, ..Default::default() })))
+        Next::Command(Box::new(super::upkeep::kind(&prepared::Command { turns_to_begin: begin, ..Default::default() })))
     }
 
     fn begin_prepared(
@@ -142,7 +142,7 @@ impl Sending {
         true_ms: u64,
     ) -> Next {
         let granted = reply
-            .decode_business_answer::<prepared::Preparation>()
+            .decode_business_answer::<prepared::PreparedGiftBusiness>()
             .ok()
             .and_then(|mut reply| reply.answer.granted.pop());
         let Some((granted, mut gift)) = granted.zip(gifts.prepared.get(&self.work.gift).cloned()) else {
@@ -364,10 +364,10 @@ impl Finding {
                 self.rested = true;
                 Next::Rest(SETTLE)
             }
-            ProviderResponse::CannotTell => self.found(SendCheckResult::Nothing),
+            ProviderResponse::CannotTell => self.found(SendCheckResult::Unknown),
             ProviderResponse::Throttled if attempt < FIND_ATTEMPTS_MAX => Next::Throttled,
             _ if attempt < FIND_ATTEMPTS_MAX => Next::again("no answer", None),
-            _ => self.found(SendCheckResult::Nothing),
+            _ => self.found(SendCheckResult::Unknown),
         }
     }
 
@@ -375,14 +375,14 @@ impl Finding {
         let begun = gift.send_progress.as_ref().and_then(|sending| sending.attempt_in_flight.clone());
         let Some(channel) = begun.map(|begun| begun.channel()).filter(|channel| *channel != Channel::Unspecified)
         else {
-            return self.found(SendCheckResult::Nothing);
+            return self.found(SendCheckResult::Unknown);
         };
         let is_searchable = can_search(gifts, &self.missing, channel);
         if !is_searchable && attempt < FIND_ATTEMPTS_WITHOUT_PROVIDER {
             return Next::again("no provider", None);
         }
         if !is_searchable || gifts.provider.class(channel) == Class::Blind {
-            return self.found(SendCheckResult::Nothing);
+            return self.found(SendCheckResult::Unknown);
         }
         self.asked = Some((key_of(&gift, channel), channel));
         self.ask()

@@ -3,7 +3,7 @@
 //! Every second gift is prepared as soon as it is paid, so that edits and cancellations meet prepared gifts. Settling
 //! is slow, so that recipients meet unsettled ones.
 
-use ::domain::gift::prepared::{self, Command, GIFTS_MAX, Preparation, Prepare, PreparedGift};
+use ::domain::gift::prepared::{self, BATCH_GIFTS_MAX, Command, Prepare, PreparedGift, PreparedGiftBusiness};
 use ::domain::gift::{self, State};
 use ::domain::{BusinessCommand, Kind};
 use scheduler::command::{Business, Kind as Proposed};
@@ -21,7 +21,7 @@ const RECENT: usize = 24;
 /// Wraps a command for prepared gifts.
 #[must_use]
 pub fn kind(command: &Command) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<Preparation>(command))
+    Kind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(command))
 }
 
 impl World {
@@ -40,19 +40,21 @@ impl World {
     fn tend_gifts_at(&mut self, number: usize) {
         let Some(gifts) = &mut self.gifts else { return };
         let (rows, now) = (&self.nodes[number].store, self.nodes[number].machine.watermark());
-        let waiting = prepared::list_unsettled(rows, 0, GIFTS_MAX).unwrap_or_default();
-        let mut command =
-            Command { settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(), ..Command::default() };
+        let waiting = prepared::list_unsettled(rows, 0, BATCH_GIFTS_MAX).unwrap_or_default();
+        let mut command = Command {
+            gift_ids_to_settle: waiting.into_iter().map(|(_, one)| one.gift_id).collect(),
+            ..Command::default()
+        };
         for index in (gifts.known.len().saturating_sub(RECENT)..gifts.known.len()).filter(|index| index % 2 == 0) {
             let Ok(Some(gift)) = gift::get(rows, NAMESPACE, &gifts.known[index]) else { continue };
             let waits = gift.state() == State::Reserved && gift.send_at > now.as_millis();
             if waits && PreparedGift::exists(rows, NAMESPACE, &gift.id) == Ok(false) {
-                command.prepare.push(Prepare { gift_id: gift.id.clone(), secrets: Some(gifts.draw()) });
+                command.gifts_to_prepare.push(Prepare { gift_id: gift.id.clone(), secrets: Some(gifts.draw()) });
                 gifts.prepared.insert(gift.id.clone(), gift);
             }
         }
         if command != Command::default() {
-            self.coverage.gifts_settled += command.settle.len() as u64;
+            self.coverage.gifts_settled += command.gift_ids_to_settle.len() as u64;
             let body = super::encoded(kind(&command));
             self.propose_unawaited(number, Proposed::Business(Business { namespace: NAMESPACE.to_owned(), body }));
         }

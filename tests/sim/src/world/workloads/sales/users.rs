@@ -98,7 +98,7 @@ impl Sales {
         Some(Kind::MoveInLine(MoveInLine {
             sale: SALE.into(),
             user,
-            what: what.into(),
+            action: what.into(),
             created_generation: 0,
             priority: self.rng.chance(200_000),
         }))

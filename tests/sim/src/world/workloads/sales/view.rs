@@ -18,7 +18,7 @@ pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
         waiting: counters.waiting_count() as u32,
         offered: counters.open_offer_count() as u32,
         active: counters.active as u32,
-        entered: counters.entered,
+        entered: counters.entered_total,
         ..v1::Line::default()
     });
     let orders = sale::orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ);

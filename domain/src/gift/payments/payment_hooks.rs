@@ -11,9 +11,9 @@ use crate::payment::{self, Payment};
 use super::operator;
 use crate::gift::{Gift, request_review, reserve};
 
-pub(crate) struct GiftPaymentOwner;
+pub(crate) struct GiftPaymentHooks;
 
-impl payment::PaymentHooks for GiftPaymentOwner {
+impl payment::PaymentHooks for GiftPaymentHooks {
     type Record = Gift;
 
     fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
@@ -21,8 +21,8 @@ impl payment::PaymentHooks for GiftPaymentOwner {
     }
 
     /// `was_captured` means that a wrong amount was captured, or came too late, and is being refunded.
-    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, captured: bool) -> Result<Gift, DomainError> {
-        reserve::handle_unpaid(cx, payment, captured)
+    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<Gift, DomainError> {
+        reserve::handle_unpaid(cx, payment, was_captured)
     }
 
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
@@ -60,7 +60,7 @@ impl payment::PaymentHooks for GiftPaymentOwner {
         id: &str,
         request: &IdempotentRequest,
     ) -> Result<Option<CommandOutcome<Gift>>, DomainError> {
-        operator::duplicate_answer(cx, id, request)
+        operator::answer_if_duplicate(cx, id, request)
     }
 
     fn record_operator_decision(
