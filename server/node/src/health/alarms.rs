@@ -259,9 +259,12 @@ fn missing_replicas_alarm(groups: &[raft::GroupStatus]) -> Option<String> {
 }
 
 /// Returns the alarms for replicas that do not respond to this leader although their nodes are reachable.
+///
+/// Only an established leader may blame a follower. One without a majority may be cut off itself, and one that is just
+/// taking over has not asked its followers yet.
 fn silent_replica_alarms(groups: &[raft::GroupStatus], excluded_nodes: &[u64]) -> Vec<String> {
     let mut by_node: BTreeMap<u64, (Duration, Vec<u32>)> = BTreeMap::new();
-    for group in groups {
+    for group in groups.iter().filter(|group| group.leadership.we_lead && group.has_live_leader) {
         for replica in group.replicas.iter().filter(|replica| !excluded_nodes.contains(&replica.node)) {
             let Some(silence) = replica.time_since_last_reply.filter(|silence| *silence > PEER_SILENCE_MAX) else {
                 continue;
@@ -359,9 +362,23 @@ mod tests {
         assert_eq!(reported_alarms(&groups, &[4], 2, &report), expected);
     }
 
+    fn led_group(partition: u32) -> raft::GroupStatus {
+        let mut group = group(partition, raft::Health::Running, true);
+        group.leadership.we_lead = true;
+        group
+    }
+
+    #[test]
+    fn only_an_established_leader_blames_its_followers() {
+        let taking_over = group(7, raft::Health::Running, true);
+        let cut_off = raft::GroupStatus { has_live_leader: false, ..led_group(8) };
+        let alarms = silent_replica_alarms(&[taking_over, cut_off, led_group(9)], &[3, 4]);
+        assert_eq!(alarms, ["node 2 is silent for 4 s in partition 9"]);
+    }
+
     #[test]
     fn a_replica_may_be_silent_where_its_node_answers() {
-        let groups = [7, 8].map(|partition| group(partition, raft::Health::Running, true));
+        let groups = [7, 8].map(led_group);
         let said = silent_replica_alarms(&groups[..1], &[3]);
         assert_eq!(said, ["node 2 is silent for 4 s in partition 7", "node 4 is silent for 8 s in partition 7"]);
         assert_eq!(silent_replica_alarms(&groups, &[3, 4]), ["node 2 is silent for 4 s in partitions 7, 8"]);
