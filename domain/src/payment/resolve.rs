@@ -20,7 +20,7 @@ pub const OPERATOR_NAME_CHARS_MAX: usize = 64;
 /// The stored length of a note, in characters.
 pub const NOTE_CHARS_MAX: usize = 200;
 /// The text that follows the operator's name in the event of a refund by other means.
-pub(super) const MANUAL_REFUND_EVENT_TEXT: &str = " gave the money back: ";
+pub(crate) const MANUAL_REFUND_EVENT_TEXT: &str = " gave the money back: ";
 
 /// Records what an operator found out about a payment for which the status queries to the provider gave no result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]

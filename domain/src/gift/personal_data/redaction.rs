@@ -18,8 +18,6 @@ use crate::payment;
 pub const ERASED_NAME_EN: &str = "A former user";
 /// The stored name of any other erased sender.
 pub const ERASED_NAME_KO: &str = "탈퇴한 회원";
-/// The text between an operator's name and their note, in the event of a manual refund.
-const REFUND_NOTE_PREFIX: &str = " gave the money back: ";
 
 impl Gift {
     /// Returns whether the sender is erased and no longer needed. Before the gift is sent, its message needs them.
@@ -56,8 +54,8 @@ impl Gift {
             }
             // The note of a manual refund may name the sender's bank account.
             for event in &mut self.events {
-                if let Some(at) = event.what.find(REFUND_NOTE_PREFIX) {
-                    event.what.truncate(at + REFUND_NOTE_PREFIX.len() - ": ".len());
+                if let Some(at) = event.what.find(payment::MANUAL_REFUND_EVENT_TEXT) {
+                    event.what.truncate(at + payment::MANUAL_REFUND_EVENT_TEXT.len() - ": ".len());
                 }
             }
         }
