@@ -36,8 +36,8 @@ pub use record::{
 };
 pub(crate) use refund::{REFUND_REVIEW_REASONS, request_full_refund, request_partial_refund, settle_refund};
 pub use refund::{RefundOutcome, SettleRefund};
-pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, ResolveRefund, RetryRefund};
 pub(crate) use resolve::{MANUAL_REFUND_EVENT_TEXT, resolve_payment, resolve_refund, retry_refund};
+pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, ResolveRefund, RetryRefund};
 pub use settle::{Outcome, SettlePayment};
 pub(crate) use settle::{mark_overdue, settle_payment};
 

@@ -319,7 +319,7 @@ pub const OPTIONS: &[OptionDefinition] = &[
     OptionDefinition {
         key: "limits.body_budget",
         meaning: "Memory for all request bodies together. It must be at least twice `limits.message_bytes_max`; the \
-                  default is raised to that if necessary.",
+                  default is raised to that if necessary. With 1 GiB of memory or less, the default is 144 MiB.",
         kind: ValueKind::Size(256 * KIB, 1024 * GIB),
         default: "192MiB",
     },
