@@ -71,6 +71,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         let request = method.input();
         let response = method.output();
         let message = rust_path(request.full_name());
+        // Either option names the request field with the id of the record that the call is about.
         let record_id_field = ["record", "payment"].map(|option| string_field(&call, option)).concat();
         let place = place_expression(&call);
         let (leader_requests, any_node_requests) =
@@ -79,6 +80,7 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         write!(list, "$crate::{message}, ")?;
         let has_field = |name: &str| request.get_field_by_name(name).is_some();
         let namespace = if has_field("namespace") { "Some(&mut self.namespace)" } else { "None" };
+        // A request with `if_exists` uses its request id only to replace or restart an existing trigger.
         let request_id = match (has_field("request_id"), has_field("if_exists")) {
             (true, true) => "self.replaces().then_some(&mut self.request_id)",
             (true, false) => "Some(&mut self.request_id)",
@@ -111,6 +113,8 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         )?;
         let verbs = ["get", "put", "post", "patch", "delete"];
         let verb = verbs.into_iter().find(|verb| !http(verb).is_empty()).unwrap_or_default();
+        // `creates` names the field with a new record's id. `line_token` lets a waiting room's token replace the API
+        // key, and `operation` is the OpenAPI operationId.
         writeln!(
             table,
             "    Call {{ service: {:?}, name: {:?}, path: \"/{}/{}\", roles: &{:?}, verb: {:?}, route: {:?}, body: {:?}, response_body: {:?}, \
@@ -159,6 +163,7 @@ fn place_expression(call: &DynamicMessage) -> String {
         None if !string_field(call, "payment").is_empty() => {
             format!("Place::Record(record_of_payment({}))", field_expression(&string_field(call, "payment")))
         }
+        // A request with several operations is routed by the id in its first one.
         None if bool_field(call, "first_operation") => {
             "Place::Record(self.operations.first().map_or(\"\", |first| first.id()))".to_owned()
         }

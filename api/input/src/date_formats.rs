@@ -75,6 +75,7 @@ pub fn parse_date_and_time(input: &str, order: Option<DateOrder>) -> Result<(Dat
     if weekday.is_some_and(|weekday| weekday != day.weekday().to_monday_zero_offset() as usize) {
         return Err(Error::WeekdayMismatch);
     }
+    // The text is in lower case, so `t` is the `T` between an ISO date and its time.
     match rest.trim_start_matches([' ', '.', ',', 't']) {
         "" => Ok((day, None)),
         rest => Ok((day, Some(parse_clock_time(rest).ok_or(Error::Unreadable)?))),
@@ -204,6 +205,7 @@ fn parse_clock_time(text: &str) -> Option<SignedDuration> {
     let second = parts.next().map_or(Some(0.0), parse_decimal)?;
     let hour = match offset_hours {
         Some(offset_hours) if (1..=12).contains(&hour) => hour % 12 + offset_hours,
+        // An hour of the 24-hour clock must agree with its marker: "15:00 pm" passes, and "15:00 am" does not.
         Some(offset_hours) if hour / 12 * 12 != offset_hours => return None,
         _ => hour,
     };

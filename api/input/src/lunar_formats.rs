@@ -47,6 +47,7 @@ pub fn to_solar(input: &str) -> Result<Option<String>, Error> {
 /// `None` if the text is not marked as lunar.
 pub fn parse_date_time(input: &str) -> Result<Option<DateTime>, Error> {
     let Some(solar) = to_solar(input)? else { return Ok(None) };
+    // The solar date begins with its year, so no order of day and month needs to be given.
     let (day, time) = date_formats::parse_date_and_time(&solar, None).map_err(|_| unreadable_error(input))?;
     Ok(Some(DateTime::from(day).saturating_add(time.unwrap_or_default())))
 }

@@ -74,6 +74,7 @@ impl<'a> RawJson<'a> {
         Error::without_path(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
     }
 
+    /// Returns the canonical form, in which numbers keep their text. Falls back to the original text on an error.
     fn canonical_text(self) -> Cow<'a, str> {
         let mut out = Vec::new();
         let written = payload::write_canonical(self.0, PayloadForm::Exact, &mut out).ok();

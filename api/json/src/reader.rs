@@ -177,6 +177,7 @@ impl RequestReader {
                 wire::put_bytes(&mut self.out, field.number, text.as_bytes());
             }
             (Cardinality::Single, KeySpelling::Json) => {
+                // The field's bytes are the JSON value itself. With `Exact`, its numbers keep their text.
                 let start = wire::begin_delimited(&mut self.out, field.number);
                 payload::write_canonical(value.0, PayloadForm::Exact, &mut self.out)?;
                 wire::end_delimited(&mut self.out, start);

@@ -58,6 +58,7 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
     }
 }
 
+/// Returns the error for the field at `path`. An empty path means the whole text.
 fn syntax_error(path: &str, error: &serde_json::Error) -> Error {
     // `serde_path_to_error` writes `.` for the root, and `?` for a key that it could not read.
     Error::for_field(truncate_for_error(path.trim_end_matches(['.', '?'])), format!("expected JSON: {error}"))

@@ -14,6 +14,7 @@ pub fn generate_tables(pool: &DescriptorPool) -> BuildResult<String> {
     let mut messages = BTreeMap::new();
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
+        // `is_large` lets a request exceed the usual size limit, `REQUEST_BYTES_MAX`.
         let row = format!(
             "    Method {{ path: {path:?}, request: {:?}, is_large: {}, is_stream: {} }},\n",
             method.input().full_name(),
@@ -56,6 +57,7 @@ fn collect_nested_messages(message: MessageDescriptor, messages: &mut BTreeMap<S
     }
 }
 
+/// Returns the source code of a field's `Kind`. A message or a map entry has its index in `SHAPES`.
 fn kind_source(field: &FieldDescriptor, messages: &BTreeMap<String, MessageDescriptor>) -> String {
     match field.kind() {
         Kind::Message(inner) => {

@@ -43,6 +43,7 @@ pub struct Method {
 pub struct Exceeded {
     /// The path of the list, such as `items[3].labels`, or `request`.
     pub field: String,
+    /// The text of the error, such as "expected at most 10 items".
     pub expected: String,
 }
 

@@ -95,5 +95,6 @@ impl Authority {
 }
 
 fn generation_error(error: rcgen::Error) -> Error {
+    // The first argument stands in for the file that an error usually names.
     Error::new("a new certificate", error)
 }

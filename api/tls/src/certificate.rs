@@ -104,6 +104,7 @@ impl Pem {
         let server_verifier = server_verifier.map_err(|error| ca.error(error))?;
         let client_verifier = client_verifier.map_err(|error| ca.error(error))?;
         let rejected = |error| self.error(explain_rejection(&error, &ca.origin));
+        // `&[]`: there is no OCSP response.
         server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(rejected)?;
         client_verifier.verify_client_cert(leaf, intermediates, now).map(drop).map_err(rejected)
     }

@@ -132,6 +132,7 @@ impl SecretsFolder {
     /// that key's access file.
     pub fn distribute_api_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
         self.distribute_file(nodes, API_KEYS_FILE, |folder| {
+            // The key's id is also the name of its role.
             let key = ApiKey::new(OPERATOR, OPERATOR);
             folder.write_access_file(OPERATOR, Some(key.bearer_token()), addresses)?;
             Ok(format!("node_secrets = [\"{}\"]\n\n{}\n", new_secret(), key.keys_file_entry()))
@@ -218,6 +219,7 @@ impl SecretsFolder {
         let path = self.access_file_path(id);
         let pair = self.authority.issue_client_certificate(id)?;
         let access = Access {
+            // The path only labels errors, and is not serialized.
             file: String::new(),
             addresses: addresses.to_vec(),
             api_key,

@@ -10,8 +10,8 @@
 //!
 //! - [`certificate`]: reads and verifies PEM certificates and keys.
 //! - `connector`: the client side of a handshake.
-//! - `access`: access files, which hold everything that a client needs.
-//! - `authority`, `api_key`: generate certificates and API keys.
+//! - `access`: access files, which hold a cluster's addresses and a client's credentials.
+//! - `authority`: the certificate authority, which generates certificates. `api_key` generates API keys.
 //! - [`folder`]: the files that `bosingak setup` writes.
 
 mod access;

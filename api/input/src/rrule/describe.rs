@@ -30,6 +30,7 @@ impl Rrule {
             [("on", weekdays.collect()), ("on", month_days.collect()), ("in", months.collect())];
         let lists = lists.iter().filter(|(_, items)| !items.is_empty());
         parts.extend(lists.map(|(word, items)| format!("{word} {}", items.join(" or "))));
+        // BYSETPOS picks among the dates of each period by their position.
         if !self.set_positions.is_empty() {
             let positions: Vec<_> = self.set_positions.iter().map(|position| ordinal(*position)).collect();
             parts.push(format!("only the {} of these days in each {unit}", positions.join(" and the ")));

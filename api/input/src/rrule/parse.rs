@@ -52,6 +52,7 @@ impl Rrule {
         }
         let has_numbered_weekday = rule.weekdays.iter().any(|(number, _)| *number != 0);
         let has_days = ["BYDAY", "BYMONTHDAY", "BYMONTH"].iter().any(|name| part_names.contains(name));
+        // Release 0.2.0 accepted only rules without these parts, and their descriptions must not change.
         rule.has_only_basic_parts = !["BYSETPOS", "RSCALE", "SKIP"].iter().any(|name| part_names.contains(name));
         match rule.frequency {
             _ if !part_names.contains("FREQ") => Err("expected FREQ, as in \"FREQ=WEEKLY;BYDAY=WE\"".into()),

@@ -18,8 +18,8 @@ pub fn to_korean(stored: &str) -> String {
     translate(stored, |[_, _, korean]| korean)
 }
 
-/// Finds the first pattern that matches a stored text, and fills in its translation. `language` picks the translation
-/// from a row of [`TEXTS`] or [`CHANNELS`].
+/// Finds the first pattern that matches a stored text, and fills in its translation. A row of [`TEXTS`] or [`CHANNELS`]
+/// is `[stored form, English, Korean]`, and `language` picks the translation from it.
 fn translate(stored: &str, language: fn([&'static str; 3]) -> &'static str) -> String {
     let matched = TEXTS.iter().find_map(|row| Some((language(*row), match_pattern(row[0], stored)?)));
     let Some((mut rest, parameters)) = matched else { return stored.to_owned() };

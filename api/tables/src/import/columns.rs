@@ -11,21 +11,26 @@ pub type Table = spreadsheet::Table<Field>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Field {
     Id,
+    /// The due date, with or without a time of day.
     Due,
+    /// The time of day, in a column of its own. It may also hold the date if there is no `Due` column.
     Time,
     Zone,
     Topic,
     Payload,
+    /// The name of a gift's recipient. `Phone` and `Email` are also the recipient's.
     Name,
     Phone,
     Email,
     Message,
     Language,
     Product,
+    /// The sender's id.
     Sender,
     SenderName,
     SenderPhone,
     SenderEmail,
+    /// The provider's id of the payment.
     PaymentKey,
     Amount,
     /// A column that marks the due dates as lunar. Only the user's mapping (`--column lunar=HEADER`) has this value: it

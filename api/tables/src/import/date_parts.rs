@@ -32,6 +32,7 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
     }
     let iana_name = |text: &str| Some(due::parse_zone(text)?.iana_name()?.to_owned());
     let used_zone = settings.defaults.get(&Field::Zone).and_then(|zone| iana_name(zone)).unwrap_or_default();
+    // A date has its own zone if it is a timestamp with a UTC offset, or ends with the name of a zone.
     let has_own_zone = |row: &Row| {
         let date_cell =
             table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());

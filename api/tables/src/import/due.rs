@@ -49,6 +49,7 @@ impl DueTime {
             Field::Due
         };
         let text = super::lunar::to_solar(cells, lunar_columns, field)?;
+        // Only a time with an offset from UTC is a timestamp. Local times are handled below.
         if let Some(moment) = input::time::parse_human_timestamp(&text) {
             let has_single_time = field == Field::Time || cells.read_field(Field::Time).is_empty();
             cells.require(has_single_time, Field::Time, expected_single_time());

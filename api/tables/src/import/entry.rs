@@ -13,8 +13,10 @@ pub enum Outcome {
     GiftReserved,
     /// The cluster already has this item.
     AlreadyExists,
+    /// The item was imported before, and then cancelled.
     CancelledEarlier,
     AbortedEarlier,
+    /// The gift exists, but its payment is not decided yet.
     PaymentPending,
     GiftFailed,
     /// The row failed a check before it was sent.
@@ -23,6 +25,7 @@ pub enum Outcome {
     Rejected,
     /// The request may or may not have taken effect.
     Unknown,
+    /// The import did not get to the row, or its request was certainly not executed.
     NotSent,
 }
 

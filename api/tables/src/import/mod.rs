@@ -5,6 +5,9 @@
 //! 2. The caller compares the requests with the cluster's data. Each caller has its own rules for that: only the
 //!    console restarts cancelled triggers, and only the CLI imports gifts.
 //! 3. [`sending`] sends the rows that are still ready.
+//!
+//! [`due`] computes a row's due time. `date_parts` and `time_column` look for parts of it in unmapped columns, and
+//! `lunar` converts lunar dates. A [`RowKind`] is what the rows describe: [`triggers`] or gifts.
 
 pub mod columns;
 mod date_parts;

@@ -60,7 +60,8 @@ impl<'a> RowCells<'a> {
         }
     }
 
-    /// Returns the text in a column, or an empty text if the cell has only invisible characters.
+    /// Returns the text in a column, or an empty text if the cell has only invisible characters. Records an error if
+    /// the cell does not hold the value that its author meant, such as a long number that was rounded.
     pub fn read_column(&mut self, column: &Column) -> &'a str {
         let text = self.row.cell(column.index);
         if let Some(defect) = cell::bad_value_error(text) {
@@ -137,6 +138,7 @@ impl<'a> RowCells<'a> {
     }
 }
 
+/// Returns the error for a cell's text. `[expected]` inserts that message in the language of the surrounding text.
 fn unexpected_value(expected: &Message, text: &str) -> Message {
     match truncate_to_width(text, 40).as_str() {
         "" => message!([expected] "expected {expected}, got an empty cell", "값이 비어 있습니다. {expected}"),

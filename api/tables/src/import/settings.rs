@@ -13,7 +13,9 @@ pub struct Settings {
     pub read_options: ReadOptions<Field>,
     /// The values of fields that a row leaves empty. It must have a value for [`Field::Zone`].
     pub defaults: BTreeMap<Field, String>,
+    /// Prepended to the id of each row.
     pub id_prefix: String,
+    /// With `None`, an ambiguous date such as `01/02/2027` is an error.
     pub date_order: Option<DateOrder>,
     /// The time of day for dates that have none.
     pub default_time_of_day: Option<SignedDuration>,

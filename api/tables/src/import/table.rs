@@ -1,4 +1,6 @@
 //! The table of an import. Checks its columns, and turns each row into a request or an error.
+//!
+//! `message!` takes an English and a Korean text for the console. A first text after `cli:` is the CLI's own wording.
 
 use std::collections::BTreeMap;
 

@@ -42,7 +42,8 @@ impl RowKind for TriggerImport {
         columns.for_field(Field::Payload).is_none()
     }
 
-    /// Each new name creates a topic, so a wrong column could use up all topics of the namespace.
+    /// Each new name creates a topic, so a wrong column could use up all topics of the namespace. `Ok(Some(_))` is a
+    /// warning.
     fn check_table(ImportTable { table, .. }: &ImportTable) -> Result<Option<Message>, Message> {
         let Some(column) = table.columns.for_field(Field::Topic) else { return Ok(None) };
         let mut rows_by_topic = BTreeMap::<&str, usize>::new();

@@ -36,8 +36,10 @@ fn build_file(input: &[u8]) -> Vec<u8> {
     let parts: [&[u8]; 4] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let [first, second, third, fourth] = &parts.map(String::from_utf8_lossy);
     match kind {
+        // `aliases` would add sheets that share the content of the last one.
         b'X' => Xlsx { sheets: &[first], styles: second, texts: third, properties: fourth, aliases: 0 }.build(),
         b'O' => ods::build(&[first, second]),
+        // The arguments are the styles, the shared texts and the sheet.
         b'B' => xlsb::build(parts[1], parts[2], parts[0]),
         b'S' => xls::container("Workbook", content),
         _ => input.to_vec(),
@@ -48,6 +50,7 @@ fn build_file(input: &[u8]) -> Vec<u8> {
 fn read(input: &[u8]) -> bool {
     let table = match Table::<Column>::from_bytes_with_budget(
         &build_file(input),
+        // No sheet is selected by name.
         &ReadOptions::for_sheet(None),
         &Budget::with_memory_mib(1),
     ) {

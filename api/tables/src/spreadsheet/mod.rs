@@ -9,7 +9,8 @@
 //! Modules, in reading order:
 //!
 //! - `budget`: the memory and the work that one file may take.
-//! - `row`, `shared_texts` and `sheet`: rows of text, and their limits. `formats` reads them from a file.
+//! - `row` and `sheet`: rows of text, and their limits. `formats` reads them from a file.
+//! - `shared_texts`: a workbook's string table, to which its cells refer by number.
 //! - `columns`: finds the header, and maps its columns to fields.
 //! - `table`: the rules for rows. `totals` recognizes a row of totals.
 //! - `lunar`: the columns that mark dates as lunar.

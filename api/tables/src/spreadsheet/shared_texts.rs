@@ -23,6 +23,7 @@ struct Block {
 }
 
 impl SharedTexts {
+    /// Adds the text with the next number. Fails with a message for the user if the file's memory budget is used up.
     pub fn push(&mut self, text: &str, budget: &Budget) -> Result<(), Message> {
         let text = trim_visible(text);
         budget.charge_memory(text.len() + size_of::<u32>())?;

@@ -45,6 +45,7 @@ impl<F: Field> Table<F> {
         let mut warnings = take(&mut sheet.warnings);
         let is_csv = sheet.is_csv;
         if rows.is_empty() {
+            // The texts are for the CLI, for the console in English, and for the console in Korean.
             return Err(message!(cli: "it is empty", "the file is empty", "파일이 비어 있습니다."));
         }
         let (header_index, _) = fields_by_header.find_header(&rows);
@@ -123,6 +124,7 @@ impl<F: Field> Table<F> {
         let headers: Vec<&str> = self.columns.all().iter().map(|column| column.header.as_str()).collect();
         let row = self.header.number;
         let headers = truncate_to_width(&headers.join(", "), 200);
+        // `[expected]` marks a variable that is itself a message, so each text gets it in its own language.
         message!([expected] "expected {expected}; row {row} has {headers:?}", "{expected} {row}행의 머리글은 {headers:?}입니다.")
     }
 

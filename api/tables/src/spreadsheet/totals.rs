@@ -38,6 +38,7 @@ pub fn has_total_label<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
 /// value that only a record has, such as a date.
 pub fn is_totals_row<F: Field>(columns: &Columns<F>, row: &Row) -> bool {
     let is_record_value = |field: F, text: &str| {
+        // `None`: the order of day and month is not known.
         let is_date = F::DATE_FIELDS.contains(&field) && cell::parse_date_and_time(text, None).is_ok();
         is_date || !is_quantity(text) && !has_label_in_name(text)
     };

@@ -63,7 +63,8 @@ impl<'a> SheetChooser<'a> {
             // A sheet without a header is chosen only if no other one is visible.
             self.best = None;
         }
-        // A score of 0 stops the reader after the first rows, and 1 lets it read the whole sheet.
+        // The sheet calls this scorer with its first rows. A score of 0 means "no header" and stops the reader there,
+        // and 1 lets it read the whole sheet.
         let score_header: HeaderScorer<'a> = match self.is_wanted(name) {
             _ if has_candidate => &|_| 0,
             Some(_) => &|_| 1,

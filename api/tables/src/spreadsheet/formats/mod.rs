@@ -64,6 +64,7 @@ pub fn read<'a>(
             return Err(unsupported_format_error(message!("an XML file", "XML")));
         } else if sheet_name.is_some() {
             return Err(message!(
+                // The texts are for the CLI, the console in English, and the console in Korean.
                 cli: "a CSV file has no sheets: leave out --sheet",
                 "a CSV file has no sheets: leave the field ‘Sheet’ empty",
                 "CSV 파일에는 시트가 없습니다. ‘시트’ 칸을 비워 두세요.",

@@ -1,4 +1,5 @@
-//! The fields and values that the records of xls and xlsb have in common.
+//! The fields and values that the records of xls and xlsb have in common. An error is a [`Message`], a text for the
+//! user.
 
 use crate::message::Message;
 use crate::spreadsheet::formats::damaged_file_error;

@@ -1,4 +1,7 @@
 //! Reads xlsx, xlsb and xls. An error or a warning is a [`Message`], a text in English and Korean.
+//!
+//! `binary` has the parts that xls and xlsb share. `relations` finds the sheets in a zip archive, and `styles` converts
+//! numbers to text.
 
 mod binary;
 mod relations;
@@ -55,6 +58,7 @@ impl Workbook {
         for entry in &self.sheets {
             let mut sheet = chooser.start_sheet(&entry.name, entry.is_hidden);
             sheet.uses_1904_epoch = self.styles.uses_1904_epoch;
+            // The chooser has already set `error` for a sheet that need not be read.
             if sheet.error.is_none() {
                 let location = entry.location.ok_or_else(|| damaged_file_error("a workbook", "a sheet is missing"));
                 sheet.error = location.and_then(|location| fill(location, &mut sheet)).err();

@@ -196,6 +196,7 @@ fn for_each_record(
     while !part.fill_buf().map_err(to_message)?.is_empty() {
         // The size limit of a buffered item applies to each record separately.
         part.get_mut().start_buffered_item();
+        // The kind takes at most 2 bytes, and the length at most 4.
         let kind = read_varint(&mut part, 2).map_err(to_message)?;
         let length = read_varint(&mut part, 4).map_err(to_message)?;
         check_buffered_item_size(length, "a record")?;

@@ -20,6 +20,7 @@ use crate::spreadsheet::sheet::Sheet;
 pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
     let path = relations::workbook_path(archive)?;
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
+    // The relationships map the id of each sheet to its part.
     let relations = Relations::read(archive, folder, name)?;
     let part = archive.require_part(&path)?;
     let mut workbook = Workbook::default();
