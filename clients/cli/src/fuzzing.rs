@@ -51,6 +51,7 @@ fn check_message(input: &[u8]) -> bool {
     }
     let Ok(request) = json::to_message::<ScheduleRequest>(value) else { return false };
     let mut request_json = json::to_value(&request).expect("a message can be shown");
+    // `payloadText` is only in the CLI's output, and is not a field of the request.
     if let Some(fields) = request_json.as_object_mut() {
         fields.remove("payloadText");
     }

@@ -29,6 +29,7 @@ pub enum NotificationSubcommand {
     },
 }
 
+/// Runs the subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: NotificationSubcommand) -> Result<u8, Failure> {
     match subcommand {
         NotificationSubcommand::List { gift } => {
@@ -97,6 +98,7 @@ fn detail_fields(notification: &Notification) -> Vec<(&'static str, String)> {
         ("CREATED", timestamp::format_with_relative(notification.created)),
         ("ENDED", timestamp::format_with_relative(notification.ended)),
         ("CHANNEL", channel_name(notification.channel().as_str_name())),
+        // The id that the provider gave to the message.
         ("PROVIDER ID", escape_controls(&notification.provider_id)),
         ("FAILURES", if notification.failures == 0 { String::new() } else { notification.failures.to_string() }),
         ("LAST ERROR", escape_controls(&notification.last_error)),

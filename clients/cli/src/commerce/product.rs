@@ -111,6 +111,7 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
         Some((stored, product)) => omitted_settings(stored, product)?,
         None => Vec::new(),
     };
+    // The last argument tells the user how to keep the settings.
     let dropped_settings = omissions::confirm_dropping(
         confirm,
         context.out.format,
@@ -156,6 +157,7 @@ fn put_request(options: PutOptions) -> PutProductRequest {
     };
     let product = Product {
         id: options.id,
+        // Only responses use this field.
         version: 0,
         name: options.name,
         brand: options.brand,

@@ -149,6 +149,7 @@ fn terminal_table(terminals: &[Terminal]) -> Table {
             (None, Some(until)) => format!("locked until {}", timestamp::format(Some(until))),
             (None, None) => "in use".to_owned(),
         };
+        // `failures` are the recent wrong codes and secrets that count towards a lock.
         table.add_row([terminal.id.clone(), state, terminal.failures.to_string(), timestamp::format(terminal.added)]);
     }
     table

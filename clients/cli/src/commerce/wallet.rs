@@ -79,6 +79,7 @@ pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<
             let response =
                 context.client.send(request).await.map_err(|error| Failure::from(error).with_prefix(&charge_label))?;
             if response.replayed {
+                // "added" is what the first request with this id did.
                 warn_of_reused_id(context.out.format, &charge_id, "added");
             }
             response.wallet
@@ -146,6 +147,7 @@ fn table(movements: &[Movement]) -> Table {
         table.add_row([
             timestamp::format(movement.at),
             kind,
+            // The id of the charge, order or debit.
             movement.reference.clone(),
             money::format_won(movement.amount_won),
             money::format_won(movement.balance_won),

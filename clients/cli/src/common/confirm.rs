@@ -43,6 +43,7 @@ impl Confirm {
         if self.is_preapproved() {
             return Ok(());
         }
+        // The arguments are the option at fault, the message, and a hint at what to run instead.
         let usage_error = |message: &str| Err(Failure::usage("--yes", message, "the same with --yes"));
         if !std::io::stdin().is_terminal() {
             return usage_error(&format!("{action} cannot be undone, and there is no terminal to confirm it"));

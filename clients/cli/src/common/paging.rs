@@ -50,7 +50,7 @@ pub async fn print_stream<M: Name>(
     print_up_to_limit(out, json_key, &items, limit, table)
 }
 
-/// Prints up to `limit` items, and a note if there are more.
+/// Prints up to `limit` items, and a note if there are more. JSON output has the list under `json_key`.
 pub fn print_up_to_limit<M: Name>(
     out: &mut Output,
     json_key: &str,

@@ -1,4 +1,5 @@
-//! Parses due times and other time arguments. A parameter `argument` is the option's name, for error messages.
+//! Parses due times and other time arguments. A parameter `argument` is the option's name, for error messages. The last
+//! argument of `Failure::usage` is a suggestion, which is printed after `try:`.
 
 use std::time::Duration;
 

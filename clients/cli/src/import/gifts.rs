@@ -41,6 +41,7 @@ impl RowKind for GiftImport {
     fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
         let is_valid_id =
             id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+        // The message is the "expected" part of the error.
         cells.require(is_valid_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
         let sender = Party {
             id: cells.read_identifier(Field::Sender, 64),
@@ -106,6 +107,7 @@ impl ImportTarget for GiftImport {
         let comparisons = [
             (id(&gift.sender) == id(&request.sender), "sender"),
             (gift.product.as_ref().is_some_and(|product| product.id == request.product_id), "product"),
+            // A transferred gift was passed on to another recipient.
             (gift.transferred || person(&gift.recipient) == person(&request.recipient), "recipient"),
             (due.matches_stored(gift.send_at, gift.send_at_local.as_ref()), "time"),
             (gift.message == request.message, "message"),

@@ -77,6 +77,7 @@ pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Fa
         let expected = "a column topic or --topic for triggers, or product or --product for gifts";
         Err(file_error(&options, spreadsheet.missing_column_error(Message::verbatim(expected)).into()))
     } else if options.allow_past || !options.labels.is_empty() {
+        // The arguments are the wrong options, the message, and a hint on what to try.
         Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
     } else {
         import(context, &options, &spreadsheet, gifts::GiftImport::default()).await
@@ -113,6 +114,7 @@ async fn import<K: ImportTarget>(
             set_results(&mut entries, &ready, Outcome::Unknown, "import the file again");
             save(&entries)?;
         }
+        // Each row counts as not sent, without a detail text, until it gets its result.
         set_results(&mut entries, &ready, Outcome::NotSent, "");
         if !is_blocked_by_errors {
             let mut sender =

@@ -104,6 +104,7 @@ impl ImportOptions {
             id_prefix: self.id_prefix.clone(),
             date_order: self.date_order,
             default_time_of_day: self.time,
+            // Words the errors of rows for the CLI.
             audience: Audience::Cli,
         }
     }

@@ -171,6 +171,7 @@ fn list(out: &mut Output, path: &Path) -> Result<(), Failure> {
     if out.is_json() {
         let fields =
             |key: &Value| LISTED_FIELDS.iter().filter_map(|name| Some((*name, key.get(name)?.clone()))).collect();
+        // `None`: the list has no next page.
         return out.write_json_list("keys", keys.map(fields).collect(), None);
     }
     let mut table = Table::new(&["ID", "ROLE", "NAMESPACES", "TOPICS", "SHOP", "DENY"]);

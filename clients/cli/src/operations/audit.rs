@@ -40,6 +40,7 @@ pub async fn run(
     });
     let (entries, _) = listing.await?;
     if context.out.is_json() {
+        // `None`: there is no next page.
         context.out.write_json_list("entries", json::to_values(&entries)?, None)?;
     } else if entries.is_empty() {
         context.out.write_line(&format!("no entries match with --since {since}"))?;
@@ -63,6 +64,7 @@ fn parse_since(since: &str) -> Result<Timestamp, Failure> {
 
 fn table(entries: Vec<AuditEntry>) -> Table {
     let mut table = Table::new(&["TIME", "KEY", "ADDRESS", "METHOD", "OUTCOME", "SUBJECT", "REASON"]);
+    // `subject` holds the ids and settings of the request, as `field=value`.
     for AuditEntry { time, key_id, address, method, outcome, subject, reason, .. } in entries {
         let or_placeholder =
             |text: String, placeholder: &str| if text.is_empty() { placeholder.to_owned() } else { text };

@@ -334,6 +334,7 @@ fn node_table(status: &StatusResponse) -> Table {
             (false, _) => "UNREACHABLE",
             (true, _) if node.lost_data => "EMPTY",
             (true, true) => "DRAINING",
+            // `unfit` is the reason why the node is unfit to serve.
             (true, false) if !node.unfit.is_empty() => "UNFIT",
             (true, false) => "UP",
         };
@@ -389,6 +390,7 @@ fn partition_table(status: &StatusResponse) -> Table {
             partition.lag.iter().filter(|(_, lag)| **lag > 0).map(|(node, lag)| format!("{node}:{lag}")).collect();
         // `clock_hold` is the reason why the partition's time does not advance.
         let clock = if partition.clock_hold.is_empty() { "ok".to_owned() } else { partition.clock_hold.clone() };
+        // `unknown` names the fields whose values the responding node does not know.
         let if_known = |field: &str, value: String| match partition.unknown.iter().any(|unknown| unknown == field) {
             true => "?".to_owned(),
             false => value,

@@ -281,6 +281,7 @@ async fn move_all_with_progress(
 
 async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
     let policy = context.long_running_client().policy();
+    // `attempt` is the time limit of one attempt.
     let client = context.client.with_policy(Policy { attempt: MOVE_ATTEMPT_TIMEOUT.min(policy.attempt), ..policy });
     let mut moved = Vec::new();
     let mut announced = None;
@@ -288,6 +289,7 @@ async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u
         let response = client.send(request).await?;
         // The cluster keeps the count. Sending it again would undo another operator's later change.
         request.replicas = 0;
+        // `finished` is a move that has just ended, and `moves` are those that remain.
         let total = moved.len() + response.moves.len();
         if let Some(finished) = response.finished {
             print_note(

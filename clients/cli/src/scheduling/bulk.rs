@@ -250,6 +250,7 @@ fn print_preview(
         return Ok(());
     }
     let mut table = Table::new(&["FIRST", "TOPIC", "DUE"]);
+    // `first` has the earliest matching triggers, and `topics` the number of triggers to change in each topic.
     for sample in &preview.first {
         table.add_row([sample.id.clone(), sample.topic.clone(), timestamp::format(sample.due)]);
     }

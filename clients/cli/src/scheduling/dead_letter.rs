@@ -63,6 +63,7 @@ pub enum DeadLetterSubcommand {
     },
 }
 
+/// Runs the subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Result<u8, Failure> {
     let mut results = BatchResults::new();
     match subcommand {
@@ -177,6 +178,7 @@ fn dead_letters_table(triggers: &[Trigger]) -> Table {
             trigger.topic.clone(),
             timestamp::format(trigger.due),
             timestamp::format_relative(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
+            // `attempt` is the number of failed attempts.
             trigger.attempt.to_string(),
             truncate_to_width(&escape_controls(&trigger.last_error), 60),
         ]);

@@ -25,6 +25,7 @@ pub struct ForecastOptions {
     span: Option<Duration>,
 }
 
+/// Prints the forecast, and returns the exit code.
 pub async fn run(context: &mut Context, options: ForecastOptions) -> Result<u8, Failure> {
     let request = ForecastRequest {
         topic: options.topic.unwrap_or_default(),
@@ -57,6 +58,7 @@ fn chart(forecast: &ForecastResponse) -> Vec<String> {
     if forecast.cells.is_empty() {
         lines.push("nothing is due in this time".to_owned());
     }
+    // `beyond` counts the triggers that are due after the span.
     if forecast.beyond > 0 {
         lines.push(format!("later: {}", forecast.beyond));
     }

@@ -24,6 +24,7 @@ impl RetryOptions {
     pub fn policy(&self) -> Option<RetryPolicy> {
         let is_given = self.max_attempts.is_some() || self.initial_backoff.is_some() || self.max_backoff.is_some();
         is_given.then(|| RetryPolicy {
+            // 0 means not set.
             max_attempts: self.max_attempts.unwrap_or(0),
             initial_backoff: self.initial_backoff.map(duration::to_proto),
             max_backoff: self.max_backoff.map(duration::to_proto),

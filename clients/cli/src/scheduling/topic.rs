@@ -147,6 +147,7 @@ async fn pause_topic(context: &mut Context, name: String, options: pause::PauseO
         }
         Err(error) => return Err(error.into()),
     };
+    // `unconfirmed` lists the partitions that did not respond, and are missing from the counts.
     if topic.counts == Some(Default::default()) && topic.unconfirmed.is_empty() {
         print_note(
             context.out.format,

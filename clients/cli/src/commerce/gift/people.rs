@@ -55,6 +55,7 @@ pub fn parse_send_time(text: &str) -> Result<SendTime, Failure> {
         when::When::At(at) => send_time::When::At(at),
         when::When::Local(local) => send_time::When::Local(local),
         when::When::After(_) => {
+            // The arguments are the option, the problem and a hint.
             return Err(Failure::usage("--at", "expected a timestamp or a local time", "--at 2027-02-14"));
         }
     };

@@ -1,5 +1,5 @@
 //! `bosingak gift find`, `resend` and `refund`: the commands of customer support. A gift's link is the recipient's
-//! secret URL.
+//! secret URL. Each command returns its exit code.
 
 use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};

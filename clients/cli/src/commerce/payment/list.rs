@@ -41,6 +41,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         }
         request.page_token = page.next_page_token;
     }
+    // "payments" is the key of the list in JSON output.
     paging::print_up_to_limit(&mut context.out, "payments", &payments, limit, table)?;
     Ok(0)
 }

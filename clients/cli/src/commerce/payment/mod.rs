@@ -1,4 +1,8 @@
 //! `bosingak payment`: the payments of gifts and orders, the ledger, and the decisions of operators.
+//!
+//! `compare` checks the ledger against a `statement`, a provider's list of payments. `toss` fetches the transactions of
+//! the provider Toss Payments, and `transactions` sums them into a statement. `repair` chooses the command that records
+//! a refund which the ledger lacks.
 
 mod compare;
 mod list;
@@ -102,6 +106,7 @@ pub struct CaptureResolution {
     not_captured: bool,
 }
 
+/// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result<u8, Failure> {
     match subcommand {
         PaymentSubcommand::Get { id } => {

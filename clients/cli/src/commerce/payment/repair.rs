@@ -78,6 +78,7 @@ async fn find_purchase(client: &Client, payment_id: &str) -> Result<Purchase, Fa
 
 /// Returns the options of an `order cancel` that would refund exactly this amount now.
 async fn matching_cancel_options(client: &Client, order: &Order, won: u64) -> Result<Option<String>, client::Error> {
+    // `in_full` ignores the cancellation terms, and refunds the whole price.
     for in_full in [false, true] {
         // 0 selects all units that are left.
         for units in 0..order.units - order.cancelled_units {

@@ -70,6 +70,7 @@ async fn fetch_transactions(toss: &Toss, since: SystemTime) -> Result<Vec<Transa
 
 async fn query_amounts(toss: &Toss, id: &str, payment_key: &str) -> Result<Amounts, String> {
     match PaymentProvider::query(toss, PaymentRef::Key(payment_key.to_owned())).await {
+        // `Cancelled` means captured, and then refunded in part or in full.
         QueryOutcome::Cancelled { captured, refunded_won, .. } => {
             Ok(Amounts { captured: captured.amount_won, refunded: refunded_won })
         }

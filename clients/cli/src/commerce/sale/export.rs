@@ -7,6 +7,7 @@ use tables::orders::{HEADER, to_csv_row};
 use crate::common::Context;
 use crate::common::failure::Failure;
 
+/// Writes the CSV, and returns the exit code.
 pub(super) async fn run(context: &mut Context, sale: &str) -> Result<u8, Failure> {
     // A mistyped sale id must be an error, not an empty file.
     super::get_sale(&context.client, sale).await?;

@@ -37,6 +37,7 @@ pub struct EntryKey {
     user: String,
 }
 
+/// Runs the subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: LineSubcommand) -> Result<u8, Failure> {
     let Context { client, out, .. } = context;
     let entry = match subcommand {
@@ -75,6 +76,7 @@ fn describe(entry: &Place) -> String {
         PlaceState::Waiting if entry.may_enter => "may enter now".to_owned(),
         PlaceState::Waiting => {
             let wait = duration::format(Duration::from_secs(entry.wait_seconds.into()));
+            // A user rejoins at the end of the line when the time to order has expired.
             let again = if entry.rejoins > 0 { " again" } else { "" };
             format!("waits{again} at position {}, for about {wait}", entry.position)
         }

@@ -2,6 +2,10 @@
 //!
 //! A sale offers items, and an order of an item yields vouchers: coupons, tickets or gift cards. A show is one date of
 //! a concert, and has an item for each price class.
+//!
+//! Most modules are commands. `settings` has the options that `put` and `update` share, and `view` formats a sale.
+//! `omissions` finds the settings that a `put` would reset by leaving them out. `postponement` asks for confirmation
+//! before sold tickets get a later start or expiry.
 
 mod export;
 pub mod line;

@@ -132,6 +132,7 @@ pub async fn run(context: &mut Context, subcommand: OrderSubcommand) -> Result<u
                 Some(amount) => amount,
                 None => get_order(context, sale.clone(), id.clone()).await?.price_won,
             };
+            // An empty provider selects the default, Toss.
             let provider = if wallet { "wallet" } else { "" }.to_owned();
             let payment_key = payment_key.unwrap_or_default();
             let request = PayOrderRequest {
@@ -275,6 +276,7 @@ fn history_table(events: &[OrderEvent]) -> Table {
 fn voucher_table(vouchers: &[Voucher]) -> Table {
     let mut table = Table::new(&["CODE", "STATE", "VALID UNTIL", "FOR"]);
     for voucher in vouchers {
+        // `holder_id` is set only if the voucher was passed to another user. The order then omits its code.
         let code = match voucher.holder_id.as_str() {
             "" => grouped_code(&voucher.code),
             holder => format!("passed to {holder}"),

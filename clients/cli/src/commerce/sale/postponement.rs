@@ -30,6 +30,7 @@ pub(super) fn confirm_later_dates(
 }
 
 fn describe_postponements(before: &Sale, after: &Sale) -> Vec<String> {
+    // `show` is the id of the performance of which the item is a price class. `held` counts the units of unpaid orders.
     let is_ticket = |item: &Item| item.starts_at.is_some() || !item.seats.is_empty() || !item.show.is_empty();
     let mut postponements = Vec::new();
     for old in before.items.iter().filter(|old| is_ticket(old) && old.sold + old.held > 0) {

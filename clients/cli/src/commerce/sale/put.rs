@@ -52,6 +52,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
     let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
+    // A confirmation holds only for the version that was shown, so the put must then expect that version.
     let expected_version = dropped.expected_version(expected, before.version);
     if !dropped.is_confirmed
         && !yes

@@ -52,6 +52,7 @@ struct RefundPreview {
     used_vouchers: usize,
 }
 
+/// Runs the command, and returns the exit code.
 pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Result<u8, Failure> {
     let client = &context.client;
     let RefundAllOptions { id, item, show, reason, confirm } = options;
@@ -154,6 +155,7 @@ async fn cancel_orders(
         let request = CancelOrderRequest {
             sale_id: order.sale_id,
             order_id: order.id,
+            // Ignores the cancellation terms, and also cancels used vouchers.
             in_full: true,
             reason: reason.to_owned(),
             ..Default::default()

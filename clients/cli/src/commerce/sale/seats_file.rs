@@ -47,6 +47,7 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
     let (Some((first, after_first)), Some((last, before_last))) = (blocks.split_first(), blocks.split_last()) else {
         return Err("expected blocks below the header, got none".to_owned());
     };
+    // The closure selects the columns that are used: those with a known header.
     let mut warnings = table.warnings(|column| column.field.is_some());
     // A row of totals may have an unknown label, or none. So the first and the last row are compared with the sums of
     // the others.
@@ -83,6 +84,7 @@ fn looks_like_totals_row(block: &SeatBlock, others: &[SeatBlock]) -> bool {
 fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
     let number_at_least = |field: SeatField, minimum: u32| {
         row.parse_field(field, "a whole number such as 20", |text| {
+            // An empty cell is 0. In `rows` that means seats without rows, and in `first_row` it means row 1.
             let number = if text.is_empty() { 0 } else { u32::try_from(input::number::parse_whole(text)?).ok()? };
             (number >= minimum).then_some(number)
         })

@@ -7,7 +7,8 @@ use crate::common::failure::Failure;
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, duration, money};
 
-/// Prints the shows, and returns the exit code. With `available`, it leaves out those of which nothing can be ordered.
+/// Prints the shows, and returns the exit code. With `only_available`, it leaves out those of which nothing can be
+/// ordered.
 pub(super) async fn run(context: &mut Context, sale_id: String, available: bool) -> Result<u8, Failure> {
     let response = context.client.send(ListShowsRequest { sale_id, available, ..Default::default() }).await?;
     if context.out.is_json() {

@@ -153,6 +153,7 @@ fn rates_per_second(before: &Sale, sale: &Sale, seconds: f64) -> BTreeMap<String
         for (reason, count) in sale.items.iter().flat_map(|item| &item.results).flat_map(|results| &results.refused) {
             *counters.entry(reason.clone()).or_default() += count;
         }
+        // `entered` counts the users whom the waiting room has let in to order.
         counters.extend(sale.line.as_ref().map(|line| ("entering".to_owned(), line.entered)));
         counters
     };
@@ -176,6 +177,7 @@ fn sale_screen(before: &Sale, sale: &Sale, seconds: f64, sale_leader: Option<Sal
         sale.unknown_since.map(|since| format!(", the oldest began {}", timestamp::format_relative(Some(since))));
     let unknown_payments = u64::from(sale.unknown_payments);
     let declined = sum_results(sale, |results| results.declined);
+    // `paying` counts the pending orders whose payment has begun.
     let paying = sum_results(sale, |results| results.paying).saturating_sub(unknown_payments);
     let sale_leader = sale_leader.map(|SaleLeader { partition, leader, payment_executors: executors }| {
         format!("node {leader} leads partition {partition}; {} of payment.confirm", plural(executors, "executor"))

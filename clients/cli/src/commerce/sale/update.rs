@@ -1,4 +1,6 @@
 //! `bosingak sale update`: changes the named settings of a sale and keeps all others.
+//!
+//! A *show* is a performance, whose items share its seats.
 
 use clap::{Args, ValueEnum};
 use client::{Client, Reason};
@@ -200,6 +202,8 @@ impl OptionalSetting {
                 item.starts_at = None;
                 item.starts_at_local = None;
             }
+            // Without refund steps, a cancellation refunds the full price. `free_days` is the period of free
+            // cancellation after an order.
             OptionalSetting::Refund => item.refund_steps.clear(),
             OptionalSetting::FreeDays => item.cancel_terms.iter_mut().for_each(|terms| terms.free_days = None),
             OptionalSetting::Fee => item.cancel_terms.iter_mut().for_each(|terms| terms.fee_won = 0),

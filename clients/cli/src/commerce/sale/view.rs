@@ -66,6 +66,8 @@ pub(super) fn unavailable_reason(availability: Availability) -> Option<&'static 
 
 fn describe_options(sale: &Sale) -> String {
     let line = sale.line.clone().unwrap_or_default();
+    // The line is the waiting room. `rejoin_max` limits how often a user whose time is up goes to its end again. With
+    // `restrict_reads`, only admitted users can read dates and seats.
     let parts = [
         (line.rejoin_max > 0).then(|| format!("line rejoin {}", line.rejoin_max)),
         line.restrict_reads.then(|| "line restricts reads".to_owned()),
@@ -127,6 +129,7 @@ fn item_table(items: &[Item]) -> Table {
 /// Lists the optional settings of an item that decide about payments, approval and refunds.
 fn describe_terms(item: &Item) -> String {
     let cancel_terms = item.cancel_terms.unwrap_or_default();
+    // Each step gives the refunded percentage for a number of days before the show.
     let steps: Vec<String> =
         item.refund_steps.iter().map(|step| format!("{}={}", step.days_before, step.percent)).collect();
     let approval = || {

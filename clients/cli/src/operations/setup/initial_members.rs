@@ -15,8 +15,8 @@ use crate::common::Context;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
 
-/// Updates the folder that holds this CLI's access file, if `setup` wrote it. The cluster must just have changed its
-/// members, which proves that it exists.
+/// Updates the folder that holds this CLI's access file (the cluster's addresses and the credentials), if `setup` wrote
+/// it. The cluster must just have changed its members, which proves that it exists.
 pub fn rewrite_configs_to_join(context: &Context) {
     let Some(dir) = context.access_file.as_deref().and_then(Path::parent) else { return };
     let format = context.out.format;

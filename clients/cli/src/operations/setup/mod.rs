@@ -2,6 +2,8 @@
 //!
 //! The folder gets a CA, a subfolder for each node, and the operator's access file, which holds a client's addresses
 //! and credentials. A node's subfolder has its certificate, its configuration, the API keys, and the gift key.
+//!
+//! `initial_members` later rewrites the configurations of the first nodes, so that they join instead of bootstrapping.
 
 pub mod initial_members;
 mod node;
@@ -73,6 +75,7 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
             continue;
         }
         next_steps.push(format!("bosingakd serve --config {}   # on {}", config.display(), node.hosts[0]));
+        // A node that was added after the bootstrap must join the running cluster.
         if node.joins {
             next_steps.push(format!(
                 "{operator_command} cluster add-node {} --endpoint {} --peer-endpoint {}",

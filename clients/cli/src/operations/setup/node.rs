@@ -22,7 +22,7 @@ pub struct Node {
     pub zone: String,
 }
 
-/// Parses `N=ZONE`.
+/// Parses `N=ZONE`: a node's id and its availability zone.
 pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
     let text = input::text::normalize_ascii(text);
     let (id, zone) = text.split_once('=').ok_or("expected N=ZONE, as in 1=seoul-a")?;

@@ -180,6 +180,7 @@ impl SetupPlan {
 
     /// Returns the content of a node's configuration file.
     pub fn node_config_text(&self, node: &Node) -> String {
+        // A node that `joins` was added after the cluster's bootstrap.
         let initial_members = self.nodes.iter().filter(|member| !member.joins);
         let members: Vec<_> = initial_members
             .map(|member| format!("{}={}/{}", member.id, member.client_address(), member.peer_address()))

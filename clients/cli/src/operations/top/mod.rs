@@ -95,5 +95,6 @@ async fn poll_baseline(poller: &mut Poller) -> Result<(Duration, ClusterSnapshot
     if !round.has_response() {
         return Err(poller.no_response_failure(&round));
     }
+    // There is no previous round from which to calculate rates.
     Ok((round.since_start, round.to_snapshot(None)))
 }

@@ -39,6 +39,7 @@ impl Poller {
     /// Starts with these addresses. Nodes that appear in the responses are queried too.
     pub fn new(client: &Client, addresses: &str, interval: Duration) -> Poller {
         let policy = client.policy();
+        // `attempt` is the timeout of one attempt, and `total` that of a call with its retries.
         let attempt = policy.attempt.min(RESPONSE_TIMEOUT.max(interval));
         let endpoints = addresses.split(',').map(str::trim).filter(|address| !address.is_empty());
         Poller {
@@ -102,6 +103,7 @@ impl Poller {
 async fn fetch_forecasts(client: &Client) -> Forecasts {
     let fetch = |step, span| {
         client.forecast(ForecastRequest {
+            // All topics.
             topic: String::new(),
             step: Some(duration::to_proto(step)),
             span: Some(duration::to_proto(span)),

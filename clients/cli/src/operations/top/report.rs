@@ -1,4 +1,6 @@
 //! Prints a snapshot of the cluster as JSON or plain text.
+//!
+//! *Pending* triggers are not due yet, or are held back. *Overdue* triggers have fired and not ended.
 
 use std::time::Duration;
 

@@ -32,9 +32,9 @@ pub enum SortOrder {
     #[default]
     Number,
     Leader,
-    /// Most pending first.
+    /// Most pending triggers first: those that are not due yet, or are held back.
     Pending,
-    /// Oldest overdue first.
+    /// Oldest overdue trigger first. A trigger is overdue if it has fired and not ended.
     Overdue,
     /// Most fired per second first.
     Fired,

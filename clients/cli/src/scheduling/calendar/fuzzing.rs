@@ -60,6 +60,7 @@ fn any_calendar_table_is_read_or_rejected() {
         "Subject,Start Date,Start Time,End Date,End Time,All day event\nA,5/13/2027,12:00 AM,5/14/2027,12:00 AM,True\n",
         "연도,일수,일자,음력,윤달\n2028,2일,5/1,Y,Y\n",
     ];
+    // No sheet is selected, and no column is ignored.
     let target =
         Target::new("cli-calendar-table", |input| check(table::read(input, None, &[], DateNotation::default())));
     fuzz::sweep(

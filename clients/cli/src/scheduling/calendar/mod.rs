@@ -1,4 +1,7 @@
 //! `bosingak calendar`: manages the named sets of days on which series do not run.
+//!
+//! `source` has the options that supply days, and `days` collects them. `notation` parses days as people write them,
+//! `table` reads them from spreadsheets, and `ics` from iCalendar files.
 
 mod days;
 #[cfg(test)]
@@ -81,6 +84,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
                 &omitted_days(&stored, &days),
                 "`bosingak calendar add`",
             )?;
+            // A confirmation holds only for the version that was read, so the put must then expect that version.
             let expected_version = dropped.expected_version(expected, stored.version);
             let response = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
             dropped.warn(out.format);
@@ -154,6 +158,7 @@ fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
         ("DAYS", describe_size(calendar)),
         ("REMOVED", calendar.removed.join(" ")),
     ];
+    // Labels are padded to 8 columns.
     out.write_fields(8, &fields.map(|(label, text)| (label, escape_controls(&text))))?;
     let mut table = Table::new(&["DATE", "WEEKDAY", "SOURCE", "NAME"]);
     for day in &calendar.days {

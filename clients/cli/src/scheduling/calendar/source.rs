@@ -72,6 +72,7 @@ impl DaySource {
         if self.sheet.is_some() || !self.ignored.is_empty() {
             return Err("an iCalendar file has no sheets or columns: leave out --sheet and --ignore-column".to_owned());
         }
+        // The second argument is the current year.
         ics::read(&bytes, jiff::tz::Offset::UTC.to_datetime(jiff::Timestamp::now()).year())
     }
 }

@@ -114,6 +114,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
                 &omitted,
                 "the same with the options of these settings",
             )?;
+            // A confirmation is valid only for the version that was shown.
             request.expected_version = dropped_settings.expected_version(request.expected_version, stored_version);
             let response = client.send(request).await?;
             dropped_settings.warn(context.out.format);

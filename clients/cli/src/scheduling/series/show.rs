@@ -100,6 +100,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("MEANING", status.description),
         ("ZONE", series.time_zone.clone()),
         ("START", series.start.clone()),
+        // The policies for an occurrence that falls into a clock change, is missed, or overlaps earlier work.
         ("CLOCK CHANGE", cli_spelling(series.clock_change().as_str_name(), "LOCAL_TIME_POLICY_")),
         ("MISSED", cli_spelling(series.missed().as_str_name(), "MISSED_")),
         ("OVERLAP", cli_spelling(series.overlap().as_str_name(), "OVERLAP_")),
@@ -112,6 +113,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("NEXT", status.next.as_ref().map(format_occurrence).unwrap_or_default()),
         ("THEN", status.upcoming.get(1).map(format_occurrence).unwrap_or_default()),
         ("THEN", status.upcoming.get(2).map(format_occurrence).unwrap_or_default()),
+        // The occurrence that waits for the previous work to end.
         ("WAITING", status.waiting.as_ref().map(format_occurrence).unwrap_or_default()),
         ("EXCLUDED", status.excluded.join(" ")),
         ("LAST TRIGGER", status.last_trigger_id),

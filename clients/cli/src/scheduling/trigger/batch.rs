@@ -168,6 +168,7 @@ impl BatchResults {
             Ok(Success { json: response, .. }) => json!({ "id": id, "ok": response }),
             Err(failure) => json!({ "id": id, "error": failure.to_json() }),
         });
+        // `None`: there is no next page.
         out.write_json_list("results", values.collect(), None)?;
         Ok(code)
     }

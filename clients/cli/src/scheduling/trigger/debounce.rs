@@ -55,6 +55,7 @@ pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, 
     } else {
         let id = escape_controls(&response.trigger_id);
         let due = timestamp::format_with_relative(response.due);
+        // `replayed` marks a retry with a known request id. `calls` counts the calls merged into the trigger.
         let replay_note = if response.replayed { " (called before)" } else { "" };
         context.out.write_line(&format!("{id} is due {due}, call {}{replay_note}", response.calls))?;
         if !response.waits_for.is_empty() {

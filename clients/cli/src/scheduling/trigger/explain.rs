@@ -46,6 +46,7 @@ pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
         }
     }
     if context.out.is_json() {
+        // `None`: there is no next page.
         context.out.write_json_list("findings", findings.iter().map(Finding::to_json).collect(), None)?;
     } else {
         findings.iter().try_for_each(|finding| finding.print(&mut context.out))?;

@@ -128,6 +128,7 @@ pub fn label_map(labels: &[(String, String)]) -> Result<BTreeMap<String, String>
 
 impl FilterOptions {
     pub fn to_proto(&self) -> Result<TriggerFilter, Failure> {
+        // `--due` is the prefix of the two options, for error messages.
         let [due_from, due_to] = when::parse_period("--due", self.due_from.as_deref(), self.due_to.as_deref())?;
         Ok(TriggerFilter {
             topic: self.topic.clone().unwrap_or_default(),
@@ -200,6 +201,7 @@ fn table(triggers: &[Trigger]) -> Table {
             format_state(trigger),
             timestamp::format(trigger.due),
             timestamp::format_relative(trigger.due),
+            // `attempt` is the number of failed attempts.
             trigger.attempt.to_string(),
             truncate_to_width(&format_payload_of(trigger), 40),
         ]);

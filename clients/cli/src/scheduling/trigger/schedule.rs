@@ -119,6 +119,7 @@ impl From<PriorityOption> for Priority {
     }
 }
 
+/// Returns the exit code.
 pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, Failure> {
     let if_exists = match options.if_exists {
         None => IfExists::Unspecified,
@@ -331,6 +332,7 @@ fn parse_line(line: &str) -> Result<ScheduleRequest, Failure> {
     if request.topic.is_empty() {
         return Err(Failure::error("topic: is missing"));
     }
+    // With `if_exists` RESTART, the line must have its own id.
     if request.id.is_empty() && !request.restarts() {
         request.id = id_for(&request, new_id());
     }

@@ -254,6 +254,7 @@ fn resample(cells: &[u64], columns: usize) -> Vec<u64> {
 fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>>, String) {
     let partitions = view.sorted_partitions();
     let table = partition_table(&partitions, usize::from(area.width));
+    // `PartitionHealth` is ordered from best to worst.
     let is_unhealthy = |index: usize| partitions[index].health > PartitionHealth::Good;
     let mut lines = highlight_table(table, style, is_unhealthy);
     let shown = usize::from(area.height).saturating_sub(1);
@@ -269,7 +270,8 @@ fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>
     (lines, scroll_position)
 }
 
-/// Returns the header and a line for each partition, in the fullest form that fits.
+/// Returns the header and a line for each partition, in the fullest form that fits: wide cells, then narrow cells, then
+/// fewer columns.
 fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String> {
     let fits = |lines: &[String]| lines.iter().all(|line| line.width() <= width);
     let rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, false)).collect();

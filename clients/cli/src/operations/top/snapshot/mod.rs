@@ -298,6 +298,7 @@ impl PollRound {
                     ..ExecutorSummary::default()
                 });
                 executor.partition_count += 1;
+                // `subscribed` also has the topics that do not exist in this partition.
                 executor.topics.extend(stream.topics.iter().chain(&stream.subscribed).cloned());
                 executor.in_flight += u64::from(stream.in_flight);
                 executor.credit += u64::from(stream.credit);

@@ -83,6 +83,7 @@ impl CalendarFile<'_> {
         if !recurrence::repeats(event) || is_replacement {
             return days.add_periods([(first, last)], &name);
         }
+        // This call adds no day to `days`: it only records warnings there, and counts the days that it examines.
         let starts = recurrence::start_days(event, first, self.this_year, days)?;
         let remaining = starts
             .into_iter()

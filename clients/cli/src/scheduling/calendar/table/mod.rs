@@ -29,7 +29,8 @@ pub fn read(
     notation: DateNotation,
 ) -> Result<DayCollector, String> {
     let table = columns::read_table(bytes, sheet, ignored)?;
-    // Further columns may mark the dates of some rows as dates of the Korean lunar calendar.
+    // Further columns may mark the dates of some rows as dates of the Korean lunar calendar. `&[]`: the user has named
+    // no such column.
     let lunar = LunarColumns::find(&table, DayField::Date, &[])?;
     let has_explicit_no = |field| {
         let column = table.columns.for_field(field);
