@@ -18,6 +18,7 @@ use crate::transport::dial;
 pub struct Builder {
     settings: Settings,
     api_key_text: Option<String>,
+    /// The addresses and credentials from an access file.
     access: Access,
 }
 

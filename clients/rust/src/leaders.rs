@@ -75,6 +75,7 @@ impl Leaders {
                     self.by_partition.remove(&partition);
                 }
                 _ => {
+                    // Remember the endpoint as a fallback for other partitions too.
                     self.met(&endpoint);
                     self.by_partition.insert(partition, CachedLeader { endpoint, term });
                 }

@@ -23,7 +23,8 @@
 //!
 //! - `Ok` from a mutating call means that the change is durable on a majority of a partition's replicas.
 //! - Ids are generated once per call, not per attempt. After an unknown outcome, only idempotent calls are retried.
-//! - An error reports [`Repeat::NotExecuted`] only if no attempt of the call can have taken effect.
+//! - An error reports [`Repeat::NotExecuted`], which makes any retry safe, only if no attempt of the call can have
+//!   taken effect.
 //! - [`retry`], [`leaders`], [`route`] and [`window`] are deterministic: they do no I/O, and take the time and random
 //!   numbers as arguments.
 //!

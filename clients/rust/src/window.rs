@@ -122,7 +122,8 @@ impl<T> Window<T> {
         !self.unsent.is_empty()
     }
 
-    /// Records the server's response to an item. `rejection` is its error, if it failed.
+    /// Records the server's response to an item. `rejection` is its error, if it failed. `random` is for the jitter of
+    /// the backoff.
     pub fn answered(&mut self, now: Duration, sequence: u64, rejection: Option<&Error>, random: u32) -> Answered<T> {
         self.last_progress_at = now;
         self.in_flight -= std::mem::take(&mut self.expired_in_flight);

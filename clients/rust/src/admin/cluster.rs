@@ -38,6 +38,7 @@ impl Client {
     /// Returns the status from the node at `endpoint`, in a single attempt.
     pub async fn cluster_status_of(&self, endpoint: &str) -> Result<StatusResponse, Error> {
         let send = |channel, request| async move { service(channel).status(request).await };
+        // `policy.attempt` is the timeout of one attempt.
         self.attempt_call(endpoint, self.policy.attempt, StatusRequest {}, &send).await
     }
 
@@ -55,8 +56,9 @@ impl Client {
         .await
     }
 
-    /// Adds a running, empty node to every partition. Returns when it is a voter in all of them, which may take longer
-    /// than the default timeout.
+    /// Adds a running, empty node to every partition. In a cluster with a replica count, it gets only partition 0 and
+    /// the replicas that are missing. Returns when it is a voter in these partitions, which may take longer than the
+    /// default timeout.
     pub async fn add_node(&self, request: AddNodeRequest) -> Result<AddNodeResponse, Error> {
         self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).add_node(request).await

@@ -281,6 +281,7 @@ impl Client {
             Target::Leader(leader) => {
                 let leader = self.inner.settings.normalize_endpoint(&leader);
                 if let Some(partition) = partition {
+                    // Cache the leader that the error has named.
                     leaders.hinted(partition, &leader);
                 }
                 Some(leader)
@@ -290,6 +291,7 @@ impl Client {
 
     /// Refreshes the leader cache in a background task, if the call is routed by partition and a refresh is due.
     fn refresh_leaders_if_due(&self, options: CallOptions) {
+        // `take_refresh` is true at most once per cool-down period, so concurrent calls start only one refresh.
         if options.partition.is_none() || !self.inner.leaders.lock().take_refresh(self.monotonic_now()) {
             return;
         }

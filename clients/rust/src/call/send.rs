@@ -30,14 +30,14 @@ impl Client {
             self.fill_namespace(namespace);
         }
         self.generate_ids_for_linked_triggers(&mut request);
-        // Generate the id of the record that the call creates before the first attempt, so that retries use the same
-        // id.
+        // `drawn_id` is the id field of the record that the call creates, if an empty id is to be generated. Generate
+        // it before the first attempt, so that retries use the same id.
         if let Some(id) = request.drawn_id().filter(|id| id.is_empty()) {
             *id = self.new_request_id();
         }
         let namespace = request.namespace().cloned().unwrap_or_default();
-        // Only a record's id is routed here. Other calls, such as those by a redemption code or a gift's secret URL, go
-        // to any node, which forwards them if necessary.
+        // `Place` is the call's routing target. Only a record's id is routed here. Other calls, such as those by a
+        // redemption code or a gift's secret URL (`Link`), go to any node, which forwards them if necessary.
         let routing = match request.place() {
             Place::Record(id) => self.options_for_id(&namespace, id),
             Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::idempotent(),

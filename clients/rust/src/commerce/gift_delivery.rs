@@ -35,6 +35,7 @@ impl Client {
         for item in &mut items {
             self.fill_namespace(&mut item.namespace);
         }
+        // The batch goes to the leader of the first gift's partition.
         let options = items
             .first()
             .map_or_else(CallOptions::idempotent, |first| self.options_for_id(&first.namespace, &first.gift_id));

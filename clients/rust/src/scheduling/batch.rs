@@ -43,6 +43,7 @@ impl<T> BatchResults<T> {
                 if error.is_retryable() {
                     self.pending_indexes.push(index);
                 }
+                // `repeat` classifies an error by whether the call may be retried.
                 if error.repeat() == Repeat::MaybeExecuted {
                     self.unknown_outcomes[index] = Some(error.clone());
                 }
@@ -143,6 +144,7 @@ impl Client {
         F: Fn(Vec<Item>) -> Fut,
         Fut: Future<Output = Result<Vec<Result<T, Error>>, Error>>,
     {
+        // `total` is the time limit of the whole call, with its retries.
         let deadline = self.monotonic_now().saturating_add(self.policy.total);
         let mut results = BatchResults::new(items.len());
         for round_number in 1.. {

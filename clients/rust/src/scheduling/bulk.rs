@@ -28,6 +28,8 @@ impl Client {
             total.first.sort_by_key(|sample| sample.due.map(|due| (due.seconds, due.nanos)));
             total.first.truncate(SAMPLES_MAX);
             if page.next_page_token.is_empty() {
+                // Only the last page has `earlier_shifts`: recent bulk moves of due times that may have covered the
+                // same triggers.
                 return Ok(PreviewBulkResponse { token: page.token, earlier_shifts: page.earlier_shifts, ..total });
             }
             request.page_token = page.next_page_token;

@@ -72,6 +72,7 @@ impl Client {
         loop {
             let options =
                 CallOptions { long_poll_wait: LONG_POLL_MAX, ..self.options_for_id(&request.namespace, &request.id) };
+            // `policy.attempt` is the time limit of one attempt.
             let call_timeout = time_left().saturating_add(self.policy.attempt);
             match tokio::time::timeout(call_timeout, self.call_with_retries(options, request.clone(), send)).await {
                 Ok(Ok(response)) if response.ended => return Ok(response.trigger.unwrap_or_default()),

@@ -1,4 +1,8 @@
 //! Calls for triggers, topics, series and executors.
+//!
+//! `schedule` is the builder of schedule requests, and `stream` multiplexes concurrent ones over a few streams. `batch`
+//! sends a list of items, while `bulk` changes all triggers that match a filter. `work` has the low-level calls of
+//! executors.
 
 mod batch;
 mod bulk;

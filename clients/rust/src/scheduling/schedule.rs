@@ -33,6 +33,7 @@ use crate::zoned;
 pub struct Schedule<'a> {
     transport: Transport<'a>,
     request: ScheduleRequest,
+    /// The error of an invalid builder call, which `into_request` and `send` return.
     error: Option<Error>,
 }
 
@@ -164,7 +165,8 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Sets the rule to apply if a trigger with this id exists. Default: [`IfExists::Same`].
+    /// Sets the rule to apply if a trigger with this id exists. Default: [`IfExists::Same`], which returns the first
+    /// response to an identical request, and rejects a different one.
     pub fn if_exists(mut self, if_exists: IfExists) -> Self {
         self.request.if_exists = if_exists.into();
         self

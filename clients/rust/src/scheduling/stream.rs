@@ -232,6 +232,7 @@ impl StreamDriver {
         };
         let now = self.client.monotonic_now();
         let rejection = result.as_ref().err();
+        // The random number is the jitter of a retry's delay.
         match self.window.answered(now, response.sequence, rejection, rand::random()) {
             Answered::Settled(pending) => {
                 let _ = pending.reply.send(result);

@@ -32,6 +32,7 @@ pub(crate) fn tls_dialer(connector: Connector, seeds: Vec<Uri>) -> Dialer {
             let connector = connector.clone();
             let fallback_seed = fallback_seed.clone();
             async move {
+                // `Refused` means that one side rejected the other during the TLS handshake.
                 let stream = match (connector.connect(host(&uri), connect_tcp(&uri).await?).await, fallback_seed) {
                     (Err(first_error @ HandshakeError::Refused { .. }), Some(fallback_seed)) => {
                         connector.connect(host(&fallback_seed), connect_tcp(&uri).await?).await.map_err(|_| first_error)
@@ -44,6 +45,7 @@ pub(crate) fn tls_dialer(connector: Connector, seeds: Vec<Uri>) -> Dialer {
     })
 }
 
+/// Opens a TCP stream that merges the writes of tasks that are ready at the same time.
 async fn connect_tcp(uri: &Uri) -> io::Result<CoalescingStream> {
     // Only https endpoints may omit the port.
     let stream = TcpStream::connect((host(uri), uri.port_u16().unwrap_or(443))).await?;
