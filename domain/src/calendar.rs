@@ -137,6 +137,7 @@ impl Business for Calendars {
 /// Returns a calendar. If it has no row, the result is empty and has version 0, and is marked as deleted unless it is
 /// the built-in calendar.
 pub fn get_or_empty(rows: &dyn Read, namespace: &str, id: &str) -> Result<Calendar, StoreError> {
+    // "calendar" names the row in the error if it is damaged.
     let calendar = stored::read(rows, "calendar", &keys::calendar(namespace, id))?;
     Ok(calendar.unwrap_or_else(|| Calendar {
         id: id.to_owned(),

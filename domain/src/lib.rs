@@ -125,6 +125,7 @@ impl Domain for Domains {
     }
 
     fn on_dead_letter(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
+        // A dead letter cannot be rejected, so this context skips any trigger that cannot be scheduled.
         let mut cx = Context::for_dead_letter(cx, namespace);
         match (triggers::TriggerOwner::from_trigger_id(id), triggers::parse_id(id)) {
             (Some(triggers::TriggerOwner::Gift), Some(trigger)) => gift::handle_dead_letter(&mut cx, id, &trigger),

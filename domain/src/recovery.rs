@@ -106,6 +106,7 @@ pub fn due_unsent_gifts(rows: &dyn Read, now: Timestamp) -> Result<Vec<(String, 
     })?;
     let mut unsent = Vec::with_capacity(due.len());
     for (namespace, id) in due {
+        // `sent_entry` is the log entry that reported the send, which the gift's main row may not show yet.
         if PreparedGift::get(rows, &namespace, &id)?.is_none_or(|prepared| prepared.sent_entry.is_none()) {
             unsent.push((namespace, id));
         }
@@ -123,7 +124,8 @@ pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> 
         }
         ControlFlow::Continue(())
     })?;
-    // Add the unsettled gifts: prepared gifts that were sent, but whose main row does not show it yet.
+    // Add all unsettled gifts, from version 0 on: prepared gifts that were sent, but whose main row does not show it
+    // yet.
     gifts.extend(
         prepared::list_unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift_id)),
     );

@@ -52,7 +52,8 @@ enum IdLocation {
     UserInValue,
     /// The value is an [`Erasure`], which names an erased user.
     ErasedUser,
-    /// The value is an [`UnsettledGift`], which names a prepared gift.
+    /// The value is an [`UnsettledGift`], which names a prepared gift that was sent, but whose bookkeeping is
+    /// unfinished.
     UnsettledGift,
 }
 

@@ -187,6 +187,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Replaces a trigger in a caller's topic. Returns `None` if it has fired or ended.
     pub(crate) fn replace_in_caller_topic(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace(schedule)? {
+            // `Existed` is also the reply when the trigger was replaced.
             Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
             Err(SchedulerRefusal::NotFound | SchedulerRefusal::AlreadyFired(_) | SchedulerRefusal::AlreadyEnded(_)) => {

@@ -66,7 +66,8 @@ impl State {
         }
     }
 
-    /// Returns the states that can follow this one.
+    /// Returns the states that can follow this one. Undoing a redemption, from `Used` to `Accepted`, bypasses this
+    /// table.
     pub fn next_states(self) -> &'static [State] {
         match self {
             State::Unspecified => &[State::PendingPayment],

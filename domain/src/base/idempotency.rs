@@ -98,6 +98,7 @@ impl IdempotentRequest {
         subject: &str,
         inline_list: &[Bytes],
     ) -> Result<Option<OriginalLogEntry>, DomainError> {
+        // "request" names the row in the error if it cannot be decoded.
         match cx.get::<IdempotencyRecord>("request", &keys::idempotency_record(cx.namespace(), subject, &self.id))? {
             Some(row) if row.digest == self.digest => Ok(Some(OriginalLogEntry::new(row.log_index, row.time))),
             Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),

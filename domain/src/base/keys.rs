@@ -6,7 +6,8 @@
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
 //!
-//! A gift's *link* is the recipient's secret URL.
+//! A gift's *link* is the recipient's secret URL. A payment is UNKNOWN while its result at the provider is not known. A
+//! *terminal* is a shop's device that redeems codes.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -63,7 +64,7 @@ pub const WALLET: u8 = 0x97;
 pub const ORDER_NEEDING_REVIEW: u8 = 0x98;
 /// (namespace, sale) → the counters of its line.
 pub const LINE_COUNTERS: u8 = 0x99;
-/// (namespace, user, id) → the first answer to a charge, a debit or a refund.
+/// (namespace, user, id) → the first response to a top-up, a debit or a refund, which a retry gets again.
 pub const WALLET_MOVEMENT: u8 = 0x9a;
 /// (namespace) → counter of won in all wallets.
 pub const WALLET_TOTAL: u8 = 0x9b;

@@ -93,7 +93,8 @@ pub enum Purpose {
     EndPlaceInLine,
     /// Ask the seller to approve an order.
     ApproveOrder,
-    /// Report a change of a gift to the seller. The events of orders use [`Purpose::Notify`].
+    /// Report a change of a gift, or the rejected orders of a sale, to the seller. The events of orders use
+    /// [`Purpose::Notify`].
     GiftOrSaleEvent,
 }
 
@@ -215,6 +216,7 @@ pub(crate) struct TriggerPlan<'a> {
     /// `due` as the caller gave it, if that was a local time.
     pub local_time: Option<LocalTime>,
     pub payload: Vec<u8>,
+    /// The priority.
     pub class: Class,
     pub retry: RetryPolicy,
 }

@@ -125,6 +125,7 @@ fn apply_call(cx: &mut Context, id: &str, call: DebounceCall) -> Result<CommandO
 
 fn check_call(cx: &Context, id: &str, call: &DebounceCall) -> Result<(), Refusal> {
     let require = |is_valid, field, expected| if is_valid { Ok(()) } else { Err(Refusal::invalid(field, expected)) };
+    // The id becomes the `{tag}` in the ids of its triggers, so it must be a valid tag.
     match cx.has_feature_level_3() {
         true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
         false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
@@ -167,6 +168,7 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
         earlier => earlier,
     };
     let mut round = Round {
+        // The generation of this command is unique in the partition. So round numbers are not consecutive.
         number: cx.generation().number(),
         deadline: cx.now().as_millis() + call.max_wait_ms,
         calls: 1,

@@ -25,7 +25,8 @@ pub(crate) fn handle_dead_letter(
 /// manual review. A trigger that the gift no longer waits for changes nothing.
 fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) -> Result<(), DomainError> {
     if trigger.purpose == Purpose::Notify {
-        // A notification changes the gift only if it was to deliver the gift's secret URL.
+        // The number in the trigger's id identifies the notification. A notification changes the gift only if it was to
+        // deliver the gift's secret URL.
         return match notification::record_dead_letter(cx, &trigger.subject, trigger.number)? {
             Some(notification) if notification.news().delivers_gift() => {
                 undelivered::handle_dead_letter(cx, &trigger.subject, &notification)

@@ -78,7 +78,7 @@ fn change_send_time(
         local_time: gift.send_at_local.clone(),
         ..Reschedule::default()
     })?;
-    // `Err` means that the trigger has already fired or ended.
+    // `Err` means that the trigger has already fired or ended. Its receipt names the log entry in which that happened.
     if let Err(receipt) = move_result {
         let refusal = Refusal::too_late(State::Reserved, State::Reserved, "until it is sent");
         return Err(refusal.with_deciding_entry(&receipt).into());
@@ -88,6 +88,7 @@ fn change_send_time(
 
 pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome<Gift>, DomainError> {
     let mut gift = require_sender(find(cx, &command.gift_id)?, &command.expected_sender_id)?;
+    // `()`: a cancellation has no content that a duplicate request must repeat.
     let request = IdempotentRequest::new(RequestKind::Cancel, &command.request_id, &());
     if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
         return Ok(original.replayed_outcome(gift));

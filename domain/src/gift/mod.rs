@@ -12,6 +12,12 @@
 //! - A *turn* is an executor's permission to send the link on one channel. A *round* is the turns of one send trigger.
 //! - A gift that needs manual review has `attention` set in the API, and `trouble` is the reason.
 //!
+//! # Modules
+//!
+//! `manage` edits and cancels unsent gifts, and `receive` accepts and transfers sent ones. `lifetime` has the reminders
+//! and the expiry, and `support` the commands of customer support. `restored` repairs gifts after a restore from a
+//! backup, and `zone_moves` reschedules them when time zone data changes.
+//!
 //! # Layers
 //!
 //! No two files import each other, directly or through others. A layer imports only those above it:

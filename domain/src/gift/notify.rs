@@ -13,7 +13,7 @@ pub(super) fn send(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Res
     send_excluding_channels(cx, gift, kind, &[])
 }
 
-/// Works like [`send`], but skips the channels in `excluded`.
+/// Works like [`schedule`], but skips the channels in `excluded`.
 pub(super) fn send_excluding_channels(
     cx: &mut Context,
     gift: &Gift,
@@ -23,7 +23,7 @@ pub(super) fn send_excluding_channels(
     send_with_adjusted_channels(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
 }
 
-/// Works like [`send`], after `adjust_channels` has changed the addressee's channels or their order.
+/// Works like [`schedule`], after `adjust_channels` has changed the addressee's channels or their order.
 pub(super) fn send_with_adjusted_channels(
     cx: &mut Context,
     gift: &Gift,
@@ -42,7 +42,8 @@ pub(super) fn send_with_adjusted_channels(
     let gift = erased_copy.as_deref().unwrap_or(gift);
     // `None` means that the notification goes to the operators.
     let addressee = match kind {
-        // `Arrived` announces a gift that was transferred or sent again.
+        // `Arrived` announces a gift that was transferred or sent again, and `Withdrawn` that the recipient's URL no
+        // longer works.
         NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
             Some(gift.recipient().clone())
         }

@@ -30,6 +30,7 @@ pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome
     arrival::mark_arrived(cx, &mut gift);
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     undelivered::clear_review_mark(cx, &mut gift)?;
+    // `Received` notifies the sender that the gift was accepted.
     notify::send(cx, &gift, NotificationKind::Received)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -108,7 +109,8 @@ fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State)
     Ok(gift)
 }
 
-/// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run.
+/// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run. `target_state` is only
+/// reported in the rejection.
 pub(super) fn check_not_expired(cx: &Context, gift: &Gift, target_state: State) -> Result<(), Refusal> {
     match gift.state().is_held_by_recipient() && !gift.is_valid_at(cx.now()) {
         true => Err(Refusal::too_late(gift.state(), target_state, "until it expired")),

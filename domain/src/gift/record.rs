@@ -1,7 +1,8 @@
 //! The stored record of a gift.
 //!
 //! The *link* is the secret URL of the gift's page. A turn that is granted while an earlier attempt on its channel has
-//! no result is *resumed*: it continues that attempt.
+//! no result is *resumed*: it continues that attempt. A *nonce* is the random number that identifies an executor's
+//! request for a turn, and is the same in its retries.
 
 use crate::base::secret::Secret;
 use std::sync::LazyLock;
@@ -344,7 +345,7 @@ impl Gift {
     }
 }
 
-/// The event of the first turn. Its text means that the link and the code were generated.
+/// The event of the first turn. Its text means that the link and the code (the "gifticon") were generated.
 pub(crate) const SENDING_STARTED_EVENT: &str = "a gifticon was drawn, it is being sent";
 
 /// Returns the event of a message that a provider has accepted.

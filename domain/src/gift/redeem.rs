@@ -135,7 +135,7 @@ impl Business for GiftReturns {
 
 /// Makes a used gift ACCEPTED again. If its validity has ended meanwhile, its timer expires it at once.
 fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    // `State::next` lacks USED to ACCEPTED, so that the recipient cannot revive a used gift by accepting it. The state
+    // `State::next_states` lacks USED to ACCEPTED, so that the recipient cannot revive a used gift by accepting it. The state
     // is therefore set directly.
     gift.state = State::Accepted.into();
     add_event(cx, gift, "its use was returned");

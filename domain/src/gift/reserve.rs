@@ -143,7 +143,8 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
     }
     end_review(cx, &mut gift)?;
     let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created_at).after(DECLINE_NOTICE_AFTER);
-    // The reply to the reservation may not have reported the decline, if it came late or the payment was UNKNOWN.
+    // The reply to the reservation may not have reported the decline, if it came late or the payment was UNKNOWN. A
+    // payment that was UNKNOWN has at least one status query.
     if !was_captured && (payment.status_query_count > 0 || is_too_late_for_reply) {
         notify::send(cx, &gift, NotificationKind::Declined)?;
     }
@@ -173,6 +174,7 @@ pub(crate) fn may_delete_reservation(cx: &Context, id: &str) -> Result<bool, Dom
 pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let gift = find(cx, id)?;
     if gift.state() != State::PendingPayment {
+        // The second argument is the target state, and a deletion has none.
         return Err(Refusal::wrong_state(gift.state(), State::Unspecified).into());
     }
     redaction::before_deleting_reservation(cx, id)?;

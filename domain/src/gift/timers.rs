@@ -43,6 +43,7 @@ pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, r
 }
 
 /// Schedules a delivery check for a message with the gift's secret URL, if its channel has delivery reports.
+/// `provider_id` is the provider's id of that message.
 pub(crate) fn schedule_delivery_check(
     cx: &mut Context,
     gift: &Gift,

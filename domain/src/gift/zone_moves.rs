@@ -46,7 +46,7 @@ impl Business for TimeZoneMoves {
         if !is_unsent(&gift) || gift.send_at != command.old_send_at || !is_same_local_time {
             return Ok(CommandOutcome::applied(false));
         }
-        // An unpaid gift has no send trigger yet.
+        // `Reserved` means paid and waiting for its send time. An unpaid gift has no send trigger yet.
         if gift.state() == State::Reserved {
             let reschedule = Reschedule {
                 namespace: cx.namespace().to_owned(),

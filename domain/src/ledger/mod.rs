@@ -2,7 +2,7 @@
 //!
 //! Every movement is between two accounts. So the sum that was captured from payers always equals the sum of the
 //! accounts `Held`, `InTransit`, `Delivered`, `Refunded` and `Wallet`. A report shows the accounts as of a time, per
-//! day and in total.
+//! day and in total. Days are those of Korea's time zone (UTC+9).
 //!
 //! The usual path of a gift's money:
 //!
@@ -50,6 +50,7 @@ pub(crate) fn post_movement(
 ) -> Result<(), DomainError> {
     let now = cx.now();
     let day = Day::containing(cx.now());
+    // One command can post several movements, so the key also has their count so far.
     let key = keys::ledger_journal(cx.namespace(), now, cx.generation(), cx.ledger_movement_count);
     cx.ledger_movement_count += 1;
     cx.put(&key, &Movement { payment_id: payment_id.to_owned(), from: from.into(), to: to.into(), won })?;

@@ -1,4 +1,5 @@
-//! Reports of the ledger's balances as of a time.
+//! Reports of the ledger's balances as of a time. A *movement* is one transfer between two accounts, and the *journal*
+//! lists them. Days are in Korea's time (UTC+9).
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

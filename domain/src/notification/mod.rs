@@ -13,6 +13,9 @@
 //!
 //! Addresses are masked and stored when the notification is created. So a list of notifications is not sensitive, and
 //! stays correct after the recipient changes.
+//!
+//! A [`Party`] is a sender or a recipient, with a name and addresses. `redact` removes from notifications the personal
+//! data that their gift no longer has.
 
 mod channel;
 mod kind;

@@ -24,6 +24,7 @@ pub(crate) struct CurrentPersonalData<'a> {
 
 impl CurrentPersonalData<'_> {
     /// Returns the person who gets this kind of notification, or `None` if it is not for the sender or the recipient.
+    /// `PassOn` asks the sender to forward the gift's secret URL to a recipient who has no address.
     fn addressee(&self, kind: NotificationKind) -> Option<&Party> {
         match kind {
             NotificationKind::Arrived | NotificationKind::ExpiresSoon | NotificationKind::Withdrawn => {
@@ -62,6 +63,7 @@ pub(crate) fn redact(
         let Some(payload) = cx.trigger_payload(&trigger_id)?.filter(|payload| !payload.is_empty()) else { continue };
         let unreadable = |_| DomainError::Halt(format!("the payload of {trigger_id} cannot be read"));
         let notice = Notice::decode(payload).map_err(unreadable)?;
+        // `Some(false)` means that the trigger exists and can still run.
         if notice.to.as_ref() == addressee
             || must_still_be_sent(notification) && cx.has_trigger_ended_or_is_dead(&trigger_id)? == Some(false)
         {

@@ -14,6 +14,7 @@ use crate::base::{keys, stored};
 /// Returns whether no money is owed, and the provider is no longer asked about the payment.
 pub(crate) fn has_no_pending_work(cx: &Context, id: &str) -> Result<bool, DomainError> {
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
+    // A trigger that does not exist gives `None`, so `Some(false)` means that it can still run.
     let is_queried = payment.may_still_be_captured
         && !payment.trigger_id.is_empty()
         && cx.has_trigger_ended_or_is_dead(&payment.trigger_id)? == Some(false);

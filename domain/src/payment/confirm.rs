@@ -17,7 +17,7 @@ use crate::base::triggers::{self, Purpose, TriggerPlan};
 /// after that.
 const AUTHORIZATION_LIFETIME: Delay = Delay::from_secs(600);
 
-/// Schedules a confirmation, and saves the payment.
+/// Schedules a confirmation with `work` as its trigger's payload, and saves the payment.
 pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) -> Result<(), DomainError> {
     let plan = TriggerPlan {
         subject: &payment.id,

@@ -11,8 +11,13 @@
 //!     `--no result--> UNKNOWN --queries, and at last an operator--> DONE or FAIL
 //! ```
 //!
-//! To *settle* a payment is to apply such a result. A payment that never reached the provider is deleted, as if it had
-//! not begun.
+//! To *settle* a payment is to apply such a result, and to *resolve* it is to apply an operator's decision. A payment
+//! that never reached the provider is deleted, as if it had not begun.
+//!
+//! [`PayWork`] and [`RefundWork`] are the payloads of the executors' triggers. A *payment key* is the provider's id for
+//! a payment. A [`RefundObstacle`] is a reason why the provider will reject a refund.
+//!
+//! `resolve` has the operators' commands. `archive` keeps the amounts of a payment whose gift or order was deleted.
 
 mod archive;
 mod confirm;
@@ -57,6 +62,7 @@ pub(crate) fn begin(
 ) -> Result<(), DomainError> {
     let is_printable =
         |text: &str, max: usize| (1..=max).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_graphic());
+    // `payment_key` is the provider's id of the payment.
     if !is_printable(&authorization.payment_key, 200) {
         return Err(Refusal::invalid("payment.payment_key", "1..200 printable ASCII characters").into());
     }
@@ -108,6 +114,7 @@ pub fn wallet_debit_id(namespace: &str, payment: &Payment) -> String {
 }
 
 pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
+    // "payment" names the row in errors.
     let payment = cx.get("payment", &keys::payment(cx.namespace(), id))?;
     Ok(payment.ok_or_else(|| Refusal::not_found("payment"))?)
 }

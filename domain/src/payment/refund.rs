@@ -139,14 +139,15 @@ fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: Str
         local_time: None,
         payload: work.encode_to_vec(),
         class: Class::Normal,
-        // With pauses that grow to an hour, this covers a provider outage of three days.
+        // 80 attempts, with pauses that grow from a second to an hour, cover a provider outage of three days.
         retry: triggers::retry_policy(80, 1_000, 3_600_000),
     };
     triggers::schedule(cx, plan)?;
     Ok(())
 }
 
-/// Applies the provider's result for a refund. A report on a refund that is no longer open changes nothing.
+/// Applies the provider's result for a refund. A report on a refund that is no longer open changes nothing. The answer
+/// has `None` for the gift or order if no hook was called.
 pub(crate) fn settle_refund<O: PaymentHooks>(
     cx: &mut Context,
     hooks: &O,

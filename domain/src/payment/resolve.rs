@@ -111,6 +111,7 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
             SettlePayment { error: "an operator found no capture".to_owned(), ..settle_command(&id, Outcome::Declined) }
         }
     };
+    // Apply the operator's finding as if it were the provider's result.
     let mut reply = settle_payment(cx, hooks, result)?;
     // The provider may still report a capture, so keep querying.
     if let Some(payment) = &mut reply.answer.payment
@@ -156,6 +157,7 @@ pub(crate) fn resolve_refund<O: PaymentHooks>(
             payment: id,
             outcome: RefundOutcome::Done.into(),
             error: String::new(),
+            // 0 stands for the full refund.
             part: payment.partial_refund_number,
         },
     )

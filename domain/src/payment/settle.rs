@@ -186,6 +186,8 @@ pub(crate) fn mark_overdue(
     save(cx, &payment)
 }
 
+/// Stores a capture, and moves its amount from the payer to the ledger account `to`: `Held` for money that is kept for
+/// the gift or order, or `InTransit` for money that is being refunded.
 fn record_capture(
     cx: &mut Context,
     payment: &mut Payment,

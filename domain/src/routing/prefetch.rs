@@ -15,7 +15,7 @@ pub(crate) fn for_each_key_to_read(kind: &Kind, namespace: &str, mut prefetch_ke
             prefetch_key(keys::archived_payment(namespace, &command.gift_id));
         }
         Kind::SettlePayment(command) => {
-            // The id of a payment is that of its gift or order.
+            // This reports the provider's result. The id of a payment is that of its gift or order.
             prefetch_key(keys::payment(namespace, &command.payment));
             if let Some((sale, order)) = subject::parse_order(&command.payment) {
                 return prefetch_key(keys::order(namespace, sale, order));

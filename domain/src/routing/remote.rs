@@ -61,8 +61,8 @@ impl Step {
         Kind::Business(BusinessCommand::wrap::<Wallets>(&self.0))
     }
 
-    /// Converts the target's reply into the command that completes the trigger here. Fails if the reply is not one to
-    /// this step.
+    /// Converts the target's reply into the command that completes the trigger here. To *settle* a payment or refund is
+    /// to record its result. Fails if the reply is not one to this step.
     pub fn completion_command(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
         let movement = reply.decode_business_answer::<Wallets>()?.answer.movement;
         let payment = self.0.reference.clone();

@@ -84,6 +84,7 @@ pub fn is_result_required(trigger_id: &str) -> bool {
 /// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
 fn gift_or_order_id(result: &Kind) -> Option<&str> {
     Some(match result {
+        // A payment has the id of its subject.
         Kind::SettlePayment(command) => &command.payment,
         Kind::SettleRefund(command) => &command.payment,
         Kind::Sent(command) => &command.gift,

@@ -12,10 +12,13 @@ pub enum Availability {
     OnSale,
     /// No unit is free, but those that pending orders hold may become free again.
     SoldOut,
+    /// The sale has not opened yet.
     NotOpen,
+    /// The item's setting `on_sale` is off.
     OffSale,
     /// The performance that the item is a ticket for has begun.
     Begun,
+    /// The sale is closed, or the item is missing.
     Closed,
 }
 

@@ -1,7 +1,7 @@
 //! The commands and answers of sales, as the log stores them. This format is separate from the public protocol.
 //!
 //! An order takes *units* of an item. A *show* is a performance, whose *price classes* are items that share its seats.
-//! An *offer* lets a user at the front of the line enter the sale.
+//! An *offer* lets a user at the front of the line enter the sale. A *gift card* is a voucher with a balance in won.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;

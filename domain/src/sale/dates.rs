@@ -170,6 +170,7 @@ pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
 /// Returns the latest start of the show that has ever applied to a stored order, which is the time until which the
 /// order could be cancelled. It is 0 if no start has ever applied.
 fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
+    // `refund_steps` is the schedule of refunded percentages, by the number of days before the show.
     let (stored_start, has_refund_steps) =
         order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));
     let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(stored_start, u64::max);

@@ -85,6 +85,7 @@ fn reconcile_stored_items(
         // get a show, from feature level 4 on, but cannot change it.
         let is_show_fixed = counts.orders > 0 && !(cx.has_feature_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
+            // `stock` is the total number of units, including those that are sold or held.
             Some(new) if new.stock < counts.sold_or_held_units() => {
                 return Err(stock_too_small_error(&item.id, &counts).into());
             }

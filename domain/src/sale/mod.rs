@@ -7,7 +7,9 @@
 //! A sale has *items*, each with a stock of *units*. An *order* takes units of one item, and gets a *voucher*, which is
 //! a code, for each of them. Items that are the price classes of one performance form a *show*.
 //!
-//! Start with `record` and `command`, and continue with `ordering`.
+//! Start with `record` and `command`, and continue with `ordering`. `manage` creates, changes, opens and closes a sale,
+//! `terms` has its cancellation and refund conditions, and `dates` keeps an item's former dates for the tickets that
+//! were ordered under them.
 
 mod availability;
 mod command;
@@ -90,6 +92,7 @@ impl Business for Sales {
             Some(Kind::PayOrder(command)) => ordering::pay::pay(cx, command),
             Some(Kind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
             Some(Kind::ExpireOrder(command)) => ordering::payment_hooks::end_hold(cx, &command),
+            // A user joins the line, enters or leaves, or the user's time to order is up.
             Some(Kind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
             Some(Kind::ExpireOffers(command)) => {
                 waiting_line::line::expire_offers(cx, &manage::find_sale(cx, &command.sale)?)

@@ -82,8 +82,8 @@ pub fn order(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<O
     stored_order.map(|order| update_from_item(rows, namespace, order)).transpose()
 }
 
-/// Copies the current [dates](dates::apply_item_dates) and show of its item into an order of tickets. They may have
-/// changed since the order was stored.
+/// Copies the current [dates](dates::apply_item_dates) and show (the performance) of its item into an order of tickets.
+/// They may have changed since the order was stored.
 fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Result<Order, StoreError> {
     if let Some(item) = item(rows, namespace, &order.sale, &order.item)? {
         dates::apply_item_dates(&item, &mut order);

@@ -51,12 +51,14 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     require(sale.opens_at != 0, "sale.opens_at", || "a moment, or opens_at_local".into())?;
     require(sale.closes_at != 0, "sale.closes_at", || "a moment, or closes_at_local".into())?;
     require(sale.closes_at > sale.opens_at, "sale.closes_at", || "a moment after opens_at".into())?;
+    // The retention of the sale's orders. 0 means the default, five years.
     let keep_days = sale.keep_days;
     require(keep_days == 0 || (30..=36_500).contains(&keep_days), "sale.keep_days", || {
         format!("30 to 36,500, got {keep_days}")
     })?;
     require(text::fits_code_point_limit(&sale.title, 100), "sale.title", || "at most 100 characters".into())?;
     sale.line.iter().try_for_each(check_waiting_line)?;
+    // This topic gets the events of rejected orders, and an item's `topic` gets the other events of its orders.
     let topic = &sale.rejection_topic;
     check_topic("sale.rejection_topic", topic)?;
     let is_distinct = topic.is_empty() || items.iter().all(|item| item.approval_topic != *topic);
@@ -141,6 +143,8 @@ fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), 
     Ok(())
 }
 
+/// Validates the settings of the waiting room. An *active* user has been let in, and may stay for `active_for`
+/// milliseconds.
 fn check_waiting_line(line: &LineSettings) -> Result<(), Refusal> {
     check_range("sale.line.active_max", line.active_max, 1..=1_000_000)?;
     check_range("sale.line.rejoin_max", line.rejoin_max, 0..=REJOINS_MAX)?;
@@ -204,6 +208,8 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     require(item.seats.is_empty() && item.starts_at == 0, &field("gift_card"), || {
         "neither seats nor starts_at beside it".into()
     })?;
+    // The balance is refundable once `spent_percent` of the value is spent. After expiry, `expired_percent` of the
+    // balance is refunded.
     check_range(&field("gift_card.spent_percent"), card.spent_percent, 0..=100)?;
     check_range(&field("gift_card.expired_percent"), card.expired_percent, 0..=100)
 }
@@ -222,6 +228,7 @@ pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
     check_user_id("user_id", &order.user)?;
     let units = order.units;
     let seats = &order.seats;
+    // `given_by` names the operator who gives the order to the user for free.
     require(text::fits_code_point_limit(&order.given_by, 64), "given_by", || "at most 64 characters".into())?;
     require(seats.len() <= UNITS_PER_ORDER_MAX as usize, "seats", || {
         format!("at most {UNITS_PER_ORDER_MAX}, got {}", seats.len())

@@ -125,7 +125,8 @@ pub struct Settings {
     pub template: Template,
 }
 
-/// Everything that dates depend on. One of `cron`, `every_s` and `rrule` is set. Apply only compares rules.
+/// Everything that dates depend on. One of `cron`, `every_s` and `rrule` is set. The leader calculates the dates; the
+/// state machine only compares rules.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Rule {
     /// A cron expression.
@@ -143,7 +144,8 @@ pub struct Rule {
     /// The earliest local time; may be empty.
     #[prost(string, tag = "5")]
     pub start: String,
-    /// The number of the public `LocalTimePolicy`.
+    /// What happens to a local time that daylight saving time skips or repeats: the number of the public
+    /// `LocalTimePolicy`.
     #[prost(int32, tag = "6")]
     pub clock_change: i32,
     /// The number of the public `CronDialect`; 0: the text decides. Since feature level 3.
@@ -163,7 +165,7 @@ pub struct DaysOff {
     /// A bit for each weekday. The lowest is Monday.
     #[prost(uint32, tag = "2")]
     pub weekend_bits: u32,
-    /// The number of the public `DayOff`.
+    /// What happens to a date on a day off: the number of the public `DayOff`.
     #[prost(int32, tag = "3")]
     pub policy: i32,
 }

@@ -49,6 +49,7 @@ fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, D
     // An occurrence that is buffered already serves this request too.
     if series.buffered_date.is_none() {
         series.buffered_date = Some(date);
+        // A new revision invalidates the dates that the leader has calculated from the old one.
         series.revision += 1;
         timer::replace(cx, series)?;
     }

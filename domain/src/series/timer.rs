@@ -18,8 +18,9 @@ pub fn series_of_timer(id: &str) -> Option<&str> {
     Some(id.strip_prefix(PREFIX)?.split_once("}.")?.0)
 }
 
-/// Schedules a new timer. The previous one must have ended.
+/// Schedules a new timer. The previous one must have ended. A `due` in the past, such as 0, means now.
 pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Result<(), DomainError> {
+    // The current command's generation makes the id unique.
     series.timer_id = format!("{PREFIX}{}}}.{}", series.id, cx.generation().number());
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),

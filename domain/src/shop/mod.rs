@@ -1,4 +1,4 @@
-//! Shops, and the terminals at which they redeem codes.
+//! Shops, and their terminals: the devices at which they redeem codes.
 //!
 //! Numeric codes are short enough to be guessed with many attempts. So only authenticated terminals can redeem them,
 //! and a terminal is locked after [`FAILURES_MAX`] failures within [`LOCKOUT_WINDOW`].
@@ -67,7 +67,7 @@ pub(crate) fn put(cx: &mut Context, command: PutShop) -> Result<Shop, DomainErro
     let key = keys::shop(cx.namespace(), &command.id);
     let mut shop: Shop = cx.get("shop", &key)?.unwrap_or_default();
     if shop.version != 0 && shop.name == command.name {
-        // Nothing changes, so this may be a duplicate request.
+        // The shop exists (a new one has version 0) and nothing changes, so this may be a duplicate request.
         return Ok(shop);
     }
     if command.expected_version != 0 && command.expected_version != shop.version {

@@ -38,8 +38,8 @@ pub struct Terminal {
 }
 
 impl Terminal {
-    /// Returns whether `secret` is the hash of the terminal's secret and the terminal is not revoked. The comparison
-    /// takes constant time.
+    /// Returns whether `secret_hash` is the hash of the terminal's secret and the terminal is not revoked. The
+    /// comparison takes constant time.
     pub fn is_authenticated_by(&self, secret: &[u8]) -> bool {
         let differing_bits = self
             .secret_hash

@@ -103,6 +103,7 @@ fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<V
 }
 
 fn balance_before(movement: &Movement) -> u64 {
+    // `balance_won` is the balance after the movement.
     match movement.kind() {
         // A charge tops up the wallet.
         Kind::Charge | Kind::Refund => movement.balance_won.saturating_sub(movement.won),

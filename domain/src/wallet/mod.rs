@@ -4,7 +4,8 @@
 //! answer is stored, even if it is a rejection, so a late duplicate changes nothing.
 //!
 //! A *charge* tops a wallet up, and a *debit* pays an order from it. An operator can take money out as a *correction*
-//! of a charge, or as a *payout* to the user. Each change of the balance is a *movement*.
+//! of a charge, or as a *payout* to the user. Each change of the balance is a *movement*. Its *reference* is the id
+//! that people see, such as that of the charge or of the order's payment.
 
 mod history;
 mod record;
@@ -125,6 +126,7 @@ fn post_charge(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u
         )
         .into());
     }
+    // The money moves from the payers' account to that of the wallets.
     ledger::post_movement(cx, &command.reference, Account::Payer, Account::Wallet, command.won)?;
     Ok(wallet.balance_won + command.won)
 }

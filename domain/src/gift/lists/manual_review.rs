@@ -21,6 +21,7 @@ impl Gift {
         let has_failed = || self.events.iter().any(|event| event.state() == State::Failed);
         let is_unsolved = match self.state() {
             State::PendingPayment | State::Sending | State::SendUnknown => true,
+            // A problem with the refund counts only while `needs_review` is set.
             State::Failed | State::Refunded => has_failed() && !REFUND_REVIEW_REASONS.contains(&self.trouble.as_str()),
             _ => false,
         };

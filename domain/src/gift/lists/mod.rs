@@ -1,4 +1,5 @@
-//! Queries for gifts, and the indexes that they use.
+//! Queries for gifts (`read`), and the indexes that they use. `backfill` brings older gifts and their index rows up to
+//! date with a feature level.
 
 pub(crate) mod backfill;
 pub(crate) mod backfill_progress;

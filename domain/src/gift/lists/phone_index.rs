@@ -1,5 +1,5 @@
 //! The index of gifts by the phone numbers of their sender and their current recipient. From feature level 4 on it also
-//! has the numbers of Kakao accounts, and the recipient's id.
+//! has the numbers of accounts of the Kakao messenger, and the recipient's id.
 //!
 //! Each such number or id is a search *term*. A gift has an empty row for each of its terms, so every change of its
 //! people must go through [`change_parties`]. Until the [backfill](super::backfill) has finished in a partition,
@@ -120,6 +120,7 @@ fn list_by_term(
         let examine = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_term));
         return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     }
+    // With an empty gift id, the key is the prefix of all rows of this term.
     let prefix = keys::gift_of_phone(namespace, term, "");
     // The appended 0 starts the range just after the id `after`. It ends at 0xff, a byte that no text contains.
     let from = [&prefix[..], after.as_bytes(), &[0]].concat();

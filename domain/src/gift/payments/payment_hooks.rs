@@ -50,6 +50,7 @@ impl payment::PaymentHooks for GiftPaymentHooks {
         operator::needs_review(cx, &payment.id)
     }
 
+    /// Returns whether the gift was reserved so long ago that its payment should have a result.
     fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
         operator::is_stalled(cx, &payment.id)
     }

@@ -8,7 +8,8 @@ use crate::payment::{self, Payment};
 
 use crate::gift::record::Gift;
 
-/// Moves the gift's money from the ledger account `from` to the one for refunds in flight, and requests the refund.
+/// Moves the gift's money from the ledger account `from` to `InTransit`, and requests the refund. That account holds
+/// refunds in flight, and also gifts that are being sent, whose money therefore need not move.
 pub(crate) fn start_refund(cx: &mut Context, gift: &Gift, from: Account, reason: &str) -> Result<Payment, DomainError> {
     let mut payment = payment::find(cx, &gift.id)?;
     if from != Account::InTransit {

@@ -3,7 +3,8 @@
 //! current people.
 //!
 //! `sender_erased` and `recipient_erased` mean that the erasure was requested. The data is *overwritten* only when the
-//! gift no longer needs it.
+//! gift no longer needs it. A gift has *ended* when its state is final; a failed gift that was paid must be refunded
+//! first.
 
 use scheduler::domain::DomainError;
 

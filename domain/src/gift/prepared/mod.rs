@@ -51,7 +51,7 @@ pub struct PreparedGiftBusiness;
 /// The answer to a [`Command`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Answer {
-    /// The turns that have begun, in the order of [`Command::begin`].
+    /// The turns that have begun, in the order of [`Command::turns_to_begin`].
     #[prost(message, repeated, tag = "1")]
     pub granted: Vec<GrantedTurn>,
 }
@@ -59,7 +59,7 @@ pub struct Answer {
 /// The first turn of a prepared gift.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct GrantedTurn {
-    /// The index in [`Command::begin`].
+    /// The index in [`Command::turns_to_begin`].
     #[prost(uint32, tag = "1")]
     pub request_index: u32,
     #[prost(int32, tag = "2")]
@@ -71,8 +71,8 @@ pub struct GrantedTurn {
 }
 
 impl GrantedTurn {
-    /// Returns the turn, as [`BeginSend`](super::BeginSend) would have. It belongs to round 1, the first pass over the
-    /// gift's channels.
+    /// Returns the turn, as the command for an ordinary gift, [`BeginSend`](super::BeginSend), would have. Turns are
+    /// numbered from 1.
     pub fn to_send_turn(&self) -> SendTurn {
         SendTurn { channel: self.channel, begun_at: self.begun_at, number: 1, ..SendTurn::default() }
     }

@@ -92,6 +92,7 @@ impl PreparedGift {
         });
         gift.version = self.version;
         gift.secrets = self.secrets;
+        // The recipient is the first holder. Each new secret URL raises the number.
         gift.holder_number = 1;
         gift.expires_at = self.expires_at;
         gift.remind_at = self.remind_at;

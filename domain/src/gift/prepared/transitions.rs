@@ -50,6 +50,7 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
         return Ok(None);
     }
     if cx.has_feature_level_4() {
+        // The nonce identifies a retry of this request. The executor skips channels for which it has no provider.
         row.nonce = command.nonce;
         if !command.skipped_channels.is_empty() {
             row.channel = command.channel;
@@ -69,13 +70,15 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
     Ok(Some(row))
 }
 
-/// Records that the first turn of a prepared gift has sent it. Returns false if the report is about anything else.
+/// Records that the first turn of a prepared gift has sent it. Returns false if the report is about anything else, such
+/// as a retry round after the first.
 pub(crate) fn record_sent(cx: &mut Context, report: &ReportSent) -> Result<bool, DomainError> {
     let is_in_turn =
         |row: &PreparedGift| row.first_turn_entry.is_some() && row.sent_entry.is_none() && report.round == 1;
     let Some(mut row) = load_prepared_row(cx, &report.gift)?.filter(is_in_turn) else { return Ok(false) };
     row.sent_entry = Some(current_entry(cx));
     row.channel = report.channel().into();
+    // `provider_id` is the provider's id of the message.
     row.provider_id = truncate(report.provider_id.clone(), 128);
     outcomes::count_send_outcome(cx, State::Sent)?;
     ledger::post_movement(cx, &report.gift, Account::InTransit, Account::Delivered, row.price_won)?;

@@ -82,6 +82,7 @@ pub(crate) fn apply_report(
 
 /// Records that a message was not delivered. Sends the link again, or requests a review if no channel is left.
 fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Result<CommandOutcome<Gift>, DomainError> {
+    // `kind` is set only if the report is new, and concerns a notification that was to bring this holder the link.
     let (kind, mut failed_channels) =
         notification::mark_undelivered(cx, &gift.id, gift.holder_number, &command.provider_id)?;
     // The report may be about the original gift message, if the gift still has its first holder and link.
@@ -112,6 +113,7 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     }
     let try_failed_last =
         |channels: &mut Vec<Channel>| channels.sort_by_key(|channel| failed_channels.contains(channel));
+    // Both `notify` functions return whether they have scheduled a notification.
     if record_account_outage(cx, &mut gift, command)
         && notify::send_with_adjusted_channels(cx, &gift, kind, try_failed_last)?
     {

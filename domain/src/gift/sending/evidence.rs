@@ -39,7 +39,7 @@ pub(super) fn apply_mail_report(
 }
 
 /// Lets the next turn send the gift. A gift in SEND_UNKNOWN has no send trigger any more, so it gets one for a new
-/// retry round.
+/// *round*, another pass over its channels.
 fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let needs_round = gift.state() == State::SendUnknown;
     let sending = gift.send_progress.get_or_insert_default();

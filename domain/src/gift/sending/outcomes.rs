@@ -20,7 +20,8 @@ use crate::notification::{Channel, NotificationKind};
 /// The delay before the provider is asked whether a message was sent.
 const SEND_CHECK_DELAY: Delay = Delay::from_secs(60);
 
-/// Moves the gift to SENT, because a provider has accepted its message, and saves it.
+/// Moves the gift to SENT, because a provider has accepted its message, and saves it. `provider_id` is the provider's
+/// id of that message.
 pub(super) fn mark_sent(
     cx: &mut Context,
     gift: &mut Gift,

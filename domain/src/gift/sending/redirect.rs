@@ -41,6 +41,7 @@ pub(crate) fn edit_recipient(cx: &mut Context, gift: &mut Gift, command: Edit) -
     if gift.transferred && !command.expected_sender_id.is_empty() {
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
+    // The link has arrived, or its message has neither failed nor stayed unconfirmed for a day.
     if arrival::is_likely(cx, gift)? {
         return Err(Refusal::too_late(state, state, "while no message with its link can have arrived").into());
     }

@@ -66,6 +66,7 @@ pub(crate) fn begin_send(
     let is_in_round = gift.send_progress.as_ref().is_some_and(|sending| sending.round == command.round);
     match gift.state() {
         State::Reserved => start_sending(cx, &mut gift, &command)?,
+        // A bug that tests inject: every turn gets a new link and code.
         State::Sending if injected_bugs::is_enabled(Bug::DrawsEveryTurn) => {
             gift.secrets = Some(claim_secrets(cx, &gift, &command)?)
         }
@@ -181,6 +182,7 @@ fn start_sending(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Resu
         return Err(Refusal::invalid("gift", "one whose moment to be sent has come").into());
     }
     gift.secrets = Some(claim_secrets(cx, gift, command)?);
+    // Holders are counted from 1, and each new link raises the number.
     gift.holder_number = 1;
     gift.send_progress = Some(SendProgress { round: command.round, ..SendProgress::default() });
     change_state(cx, gift, State::Sending, SENDING_STARTED_EVENT)?;

@@ -12,6 +12,7 @@ use crate::notification::NotificationKind;
 pub(crate) fn request_review(cx: &mut Context, id: &str, reason: &str) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     if !gift.needs_review {
+        // An index row, which has no value.
         let key = keys::gift_needing_review(cx.namespace(), id);
         cx.put_raw(&key, &[])?;
         gift.needs_review = true;

@@ -33,6 +33,7 @@ pub(super) fn schedule_change_event(cx: &mut Context, gift: &Gift) -> Result<(),
     if topic.is_empty() {
         return Ok(());
     }
+    // "gift" names the row in a decoding error.
     let before: Gift = cx.get("gift", &keys::gift(cx.namespace(), &gift.id))?.unwrap_or_default();
     let Some(name) = event_name(&before, gift) else { return Ok(()) };
     let payload = event::encode_json(&GiftJson {

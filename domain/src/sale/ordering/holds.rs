@@ -29,7 +29,7 @@ pub(crate) fn begin(cx: &mut Context, order: &mut Order, item: &Item) -> Result<
     seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
-/// Occupies the order's seats, and adds it to the index of holds by deadline.
+/// Occupies the order's seats, and adds it to the index of holds by deadline. The rows of that index have no value.
 pub(crate) fn occupy_seats_and_index_hold(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     seats::write_seat_rows(cx, order)?;
     cx.put_raw(&index_key(cx.namespace(), order), &[])
@@ -65,6 +65,7 @@ pub(crate) fn abort_approval_request(cx: &mut Context, order: &Order) -> Result<
 pub(crate) fn expire(cx: &mut Context, command: &ExpireOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let stored_order: Option<Order> = cx.get("order", &keys::order(cx.namespace(), &command.sale, &command.order))?;
     let mut order = stored_order.unwrap_or_default();
+    // `state` is the stored state. `state_at` also takes the end of the hold into account.
     if order.state() != OrderState::Pending || order.state_at(cx.now()) != OrderState::Failed {
         return Ok(CommandOutcome::replayed(Answer::default()));
     }

@@ -90,7 +90,8 @@ pub fn evaluate_order(
             return reject(line::not_admitted_error(state));
         }
     }
-    // A user's units are stored under the item's *storage name*: its id, or a name that the items of a show share.
+    // A user's units are stored under the item's *storage name*: its id, or a name that the items of a show share. A
+    // show is one performance, and its items are its price classes.
     let buyer_key = keys::buyer_units(namespace, &order.sale, &item.storage_name(), &order.user);
     let buyer: BuyerUnits = stored::read(rows, "buyer", &buyer_key)?.unwrap_or_default();
     let mut user_units = buyer.units - expired_units(rows, namespace, now, &order.sale, &buyer)?;
@@ -171,6 +172,7 @@ fn live_order_id(
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.newest_order_id))?;
     let live = match newest {
         Some(order) if !is_live(&order) => {
+            // With the cursor 0, the list starts at the newest order.
             read::orders_of_user(rows, namespace, &command.user, 0, ORDERS_SEARCHED_MAX)?.into_iter().find(is_live)
         }
         newest => newest,
@@ -271,10 +273,13 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         ..Order::default()
     };
     if is_pending {
+        // The hold ends at the start of the show at the latest.
         if item.starts_at != 0 {
             order.expires_at = order.expires_at.min(item.starts_at);
         }
         if let Some(place) = place {
+            // The first order extends the user's place in line to the end of its hold. Later orders expire with the
+            // place at the latest.
             order.expires_at = line::extend_place_for_order(cx, &order, place)?;
         }
         holds::begin(cx, &mut order, &item)?;

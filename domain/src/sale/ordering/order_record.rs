@@ -103,7 +103,7 @@ pub struct Order {
     /// Whether it needs manual review.
     #[prost(bool, tag = "17")]
     pub attention: bool,
-    /// The requests that changed it, to recognize duplicates.
+    /// Recent requests that changed it, to recognize duplicates. Each item starts with the kind and the request id.
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub recent_requests: Vec<Bytes>,
     /// Its seats, in the order of its vouchers.

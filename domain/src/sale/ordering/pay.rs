@@ -32,6 +32,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
         return answer_second_payment(order, &existing, &authorization);
     }
     let now = cx.now();
+    // An item may require that an executor approves or rejects each order before it is paid.
     match order.state_at(now) {
         OrderState::Pending if order.awaits_approval => {
             return Err(wrong_state_error(OrderState::Pending, "the order has not been approved yet").into());

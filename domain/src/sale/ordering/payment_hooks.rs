@@ -59,7 +59,8 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         save(cx, &mut order)
     }
 
-    /// The deadline of the hold is not checked, because an order keeps its units until its payment has a result.
+    /// Returns `None` if it is too late to use the vouchers, so that a capture would only be refunded. The deadline of
+    /// the hold is not checked, because an order keeps its units until its payment has a result.
     fn awaits_payment_since(&self, cx: &Context, id: &str) -> Result<Option<Timestamp>, DomainError> {
         let order = find_by_payment(cx, id)?;
         Ok(voucher_expiry_if_usable(cx, &order)?.map(|_| Timestamp::from_millis(order.paying_since)))
@@ -128,6 +129,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
         let order = find_by_payment(cx, &payment.id)?;
         let resolvable_at = Timestamp::from_millis(order.paying_since).after(RESOLVABLE_AFTER);
+        // An order's `expires_at` is the end of its hold.
         Ok(cx.now() >= resolvable_at.max(Timestamp::from_millis(order.expires_at)))
     }
 

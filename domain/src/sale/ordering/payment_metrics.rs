@@ -30,6 +30,7 @@ pub(crate) fn record_outcome(
     let name = match outcome {
         Outcome::Captured => "captured",
         Outcome::Declined => "declined",
+        // No request reached the provider.
         Outcome::NotReached => "not_reached",
         Outcome::Unknown | Outcome::Unspecified => "unknown",
     };

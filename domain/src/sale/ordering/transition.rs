@@ -20,6 +20,7 @@ pub(crate) fn find_order(cx: &Context, sale: &str, id: &str) -> Result<Order, Do
 
 /// Returns the order's item.
 pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> {
+    // The first argument of `get` names the row in the error if it is damaged.
     let item = cx.get("item", &keys::item_of_sale(cx.namespace(), &order.sale, &order.item))?;
     item.ok_or_else(|| DomainError::Halt(format!("the item of order {:?} is not there", order.id)))
 }
@@ -66,6 +67,7 @@ pub(crate) fn change_state(
         );
     }
     update_counts(cx, order, |counts| {
+        // `pending`, `failed` and `cancelled` count orders, not units.
         counts.pending -= u64::from(from == OrderState::Pending);
         match to {
             OrderState::Completed => {

@@ -26,6 +26,7 @@ pub(crate) fn check_price_classes(items: &[Item], seats_max: u32) -> Result<(), 
             if item.starts_at != first.starts_at {
                 return invalid(index, "starts_at", same_as_first());
             }
+            // `user_limit` is the maximum number of units per user.
             if item.user_limit != first.user_limit {
                 return invalid(index, "user_limit", same_as_first());
             }

@@ -12,8 +12,9 @@ use crate::sale::command::ItemStock;
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::Item;
 
-/// Sets `original_storage_name` and `other_storage_names` of the new items of a sale. Both stay empty unless an item
-/// had orders before it had its show.
+/// Sets two fields of the new items of a sale: `original_storage_name`, the name that is kept from before the show, and
+/// `other_storage_names`, those of the show's other items. Both stay empty unless an item had orders before it had its
+/// show.
 pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
     let own_name = |item: &Item| name_to_keep(item, stored_items);
     for index in 0..items.len() {

@@ -61,6 +61,7 @@ pub(crate) fn get(
 ) -> Result<Option<VoucherUse>, StoreError> {
     match inline_index(found, number) {
         Some(index) => Ok(found.voucher().uses.get(index).cloned()),
+        // "use" names the row in the error if it cannot be decoded.
         None => stored::read(rows, "use", &use_key(namespace, found, number)),
     }
 }

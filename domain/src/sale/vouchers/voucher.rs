@@ -146,6 +146,7 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
     let voucher = found.voucher();
     check_usable(cx, &found.order, voucher)?;
     check_amount(voucher, amount_won)?;
+    // The text is the advice in the rejection.
     load_shop_allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
     let before = counted_usage(voucher);
     found.voucher_mut().spent_won += amount_won;

@@ -1,8 +1,8 @@
 //! The queue numbers of *leavers*: users who left a waiting line before they were admitted. *Admission*, which gives
 //! the next numbers an offer to enter the sale, skips them.
 //!
-//! Each queue has a bitmap, stored in blocks. A bit is cleared when admission passes it or its user joins again, and
-//! an empty block has no row. While [`Queue::leavers`] is 0, admission reads nothing.
+//! Each queue has a bitmap, stored in blocks. A bit is cleared when admission passes it or its user joins again, and an
+//! empty block has no row. While [`Queue::leavers_to_skip`] is 0, admission reads nothing.
 
 use scheduler::domain::DomainError;
 
@@ -52,6 +52,7 @@ fn load_block(
     number: u64,
 ) -> Result<(Vec<u8>, LeaverBitmap), DomainError> {
     let key = keys::line_leavers(cx.namespace(), sale, is_priority, number / NUMBERS_PER_BLOCK);
+    // "leavers" names the row in the error if it cannot be decoded.
     let block = cx.get("leavers", &key)?.unwrap_or_default();
     Ok((key, block))
 }

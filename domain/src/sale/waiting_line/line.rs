@@ -4,6 +4,9 @@
 //! A user's entry in the line is a *place*. The [parent module](super) shows its states. The line has two queues,
 //! `priority` and `normal`, and a place has a *number* in one of them. `departures` stores the numbers of users who
 //! left before their turn. A place *rejoins* when its time to order is up and it goes back to the end of the line.
+//!
+//! A place's *position* is 1 if it gets the next offer of its queue, and 0 if it has had its offer or does not wait. A
+//! user who has entered is *active*, and may order.
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};

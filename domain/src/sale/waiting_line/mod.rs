@@ -8,6 +8,9 @@
 //! ```
 //!
 //! If the line allows it, an ACTIVE place whose time is up *rejoins*: it waits again, at the end of the line.
+//!
+//! `line` has the rules, `line_record` the stored records, and `departures` the queue numbers of users who left before
+//! they were admitted.
 
 pub(crate) mod departures;
 pub(crate) mod line;
