@@ -104,6 +104,7 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
         // No handler is selected, which is a usage error.
         return Ok(ExitCode::from(2));
     };
+    // On SIGHUP, the reloader replaces the handlers with ones that have read their files again.
     let reloader = Reloader::new(args.worker, &mut builder)?;
     // Trouble is a problem that keeps the executor from getting work, such as an unreachable cluster.
     let has_trouble = Arc::new(AtomicBool::new(false));
@@ -111,6 +112,7 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
     let builder = builder.observe_trouble(move |trouble| trouble_flag.store(trouble.is_some(), Ordering::Relaxed));
     let executor = builder.build()?;
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
+    // The future would request a shutdown. It never resolves, so that is left to signals.
     let summary = reloader.run(executor, std::future::pending()).await;
     tracing::info!(?summary, "executor ends");
     // The exit code reports work that is `left` for redelivery, and an executor that never connected to any of the

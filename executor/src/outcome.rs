@@ -193,6 +193,7 @@ pub(crate) fn clamp_to_server_limits(report: delivery_outcome::Outcome) -> deliv
             let error = format!("the result has {} bytes, at most {RESULT_BYTES_MAX}", result.encoded_len());
             Report::Retry(Failure { error, ..Failure::default() })
         }
+        // `Release` returns a lease to the server.
         Report::Success(_) | Report::Release(_) => report,
         Report::Retry(retry) => Report::Retry(failure(retry)),
         Report::Fail(fail) => Report::Fail(failure(fail)),

@@ -36,7 +36,7 @@ struct ReloadableHandlers {
 struct SwappableHandler(Arc<RwLock<Arc<dyn Handler>>>);
 
 impl Reloader {
-    /// Like [`Reloader::new`], for the flags of [`RunOptions`] alone.
+    /// Like [`Reloader::new`], for [`RunOptions`], which has a subset of the flags of [`WorkerOptions`].
     pub fn install(options: &RunOptions, builder: &mut Builder) -> io::Result<Reloader> {
         Reloader::new(options.clone().into(), builder)
     }

@@ -90,7 +90,7 @@ async fn post(messenger: &Messenger, delivery: &Delivery, channel: &str, body: S
     // The callback runs just before the provider can accept the message. Nothing has to be done then.
     match messenger.send(&message, &|| ()).await {
         SendOutcome::Accepted { .. } => Outcome::Success,
-        // The message was certainly not accepted, and can be sent again.
+        // The message was certainly not accepted, and can be sent again. A throttle is a retry that uses no attempt.
         SendOutcome::Later { after, error } => report::retry_or_throttle(delivery, after, error),
         SendOutcome::Unknown { error } => Outcome::retry(error),
         SendOutcome::Rejected { code, message } => {

@@ -117,8 +117,8 @@ impl Messengers {
                 },
                 None => default_channel,
             };
-            // Each kind has its own waiting list, so that it does not wait behind the backlog of another. Alerts need
-            // none, because they have their own pool of handlers.
+            // Each kind has its own postponing limiter, so that it does not wait behind the backlog of another. Alerts
+            // need none, because they have their own pool of handlers.
             Some((
                 kind,
                 Messenger { waiting_list: if kind == ALERT_KIND { None } else { new_waiting_list() }, ..messenger },
@@ -240,6 +240,7 @@ impl Messenger {
             // `Unregistered` means that the address no longer exists, so the provider itself works.
             SendOutcome::Accepted { .. } | SendOutcome::Unregistered => true,
             SendOutcome::Rejected { code, .. } => !self.is_account_error(code),
+            // `Later` is a temporary rejection. With `Unknown`, the message may have been accepted.
             SendOutcome::Later { .. } | SendOutcome::Unknown { .. } => false,
         };
         if is_healthy {
@@ -268,6 +269,7 @@ impl Messenger {
         listing_delay: Duration,
     ) -> FindOutcome {
         let keys = [idempotency_key.to_owned()];
+        // The time by which the provider lists the message, if it has it.
         let as_of = Instant::now() + listing_delay;
         self.search(Search { as_of, listing_delay, ..Search::new(&keys, to, not_before) }).await
     }

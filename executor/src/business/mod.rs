@@ -34,6 +34,7 @@ mod gift;
 mod interruption;
 mod messengers;
 mod notify;
+// Checks that the server, and not a caller, created a trigger.
 mod origin;
 mod payment;
 mod recipient;

@@ -23,6 +23,7 @@ pub(super) fn require_business_trigger(delivery: &Delivery) -> Result<(), Outcom
         return Ok(());
     }
     let topic = delivery.topic();
+    // Warn only on the first delivery, not after each snooze.
     if delivery.is_first() {
         tracing::warn!(topic, id = delivery.id(), "ignored a trigger that a caller scheduled on a built-in topic");
     }

@@ -71,9 +71,9 @@ pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Ou
     }
 }
 
-/// Returns the outcome for a temporary failure: a retry, or a throttle if the error [`is_throttled`].
-/// Only the retry uses an attempt. `after` is the delay that the other system asks for, and can only lengthen the
-/// backoff.
+/// Returns the outcome for a temporary failure: a retry, or a *throttle* if the error's text marks it as the other
+/// system's rate limit ([`is_throttled`]). Both run the job again later, but only the retry uses an attempt. `after` is
+/// the delay that the other system asks for, and can only lengthen the backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(shortest_retry_delay(delivery));
     match after {

@@ -60,7 +60,8 @@ pub(super) struct Work {
     next_timer_at: Duration,
 }
 
-/// The meaning of a timer that has fired. `not_started` asks the server to count the maximum run time anew.
+/// The meaning of a timer that has fired. `not_started` asks the server to count the maximum run time anew, so that the
+/// wait for a handler does not use it up.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum LeaseTimer {
     Extend { work: WorkId, not_started: bool },
@@ -220,7 +221,7 @@ impl HeldWork {
         }
     }
 
-    /// Records the newest progress of a running handler.
+    /// Records the newest progress of a running handler. It reaches the server with the next lease extension.
     pub fn on_progress(&mut self, id: WorkId, progress: Progress) {
         if let Some(work) = self.by_id.get_mut(&id).filter(|work| work.progress.as_deref() != Some(&progress)) {
             work.progress = Some(Box::new(progress));

@@ -97,6 +97,7 @@ pub struct Engine {
     last_stream_id: StreamId,
     /// The partition of each stream in use.
     partition_by_stream: BTreeMap<StreamId, u32>,
+    /// The addresses to use when a leader's own address cannot be reached. Their nodes forward the stream.
     fallback_addresses: Vec<String>,
     /// The highest cluster epoch seen. A restore from backup raises the epoch.
     epoch: Option<u64>,
@@ -342,6 +343,7 @@ impl Engine {
             // The older delivery has lost its lease, and two handlers must not run the same work.
             self.drop_lost_work(now, older, actions);
         }
+        // The work of a shard stays in order: a delivery must not start before earlier work that was released.
         if self.would_overtake_released_work(&delivery) {
             self.partitions.entry(partition_id).or_default().queue_release(delivery);
         } else {

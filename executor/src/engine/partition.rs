@@ -31,7 +31,8 @@ pub(super) struct PartitionState {
     pub unreported_drop_count: u64,
     /// Set while deliveries that the server sent before it saw the drain may still arrive.
     pub drain_unconfirmed_until: Option<Duration>,
-    /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`.
+    /// The leases to extend with the next flush. The index is the value of the request's flag `not_started`, which
+    /// means that the handlers have not started, so the maximum run time does not count yet.
     pending_extensions: [Vec<HeldLease>; 2],
 }
 

@@ -84,6 +84,7 @@ impl Engine {
     pub(super) fn on_leaders(&mut self, now: Duration, leaders: Vec<(u32, String, u64)>, actions: &mut Vec<Action>) {
         self.is_leader_lookup_in_flight = false;
         for (partition_id, endpoint, term) in leaders {
+            // `true` means that the current stream goes to an earlier leader.
             if self.partitions.entry(partition_id).or_default().connection.learn_leader(&endpoint, term) {
                 self.close_stream(now, partition_id, Some(&endpoint), actions);
                 // Closing the stream counted as a failure. Recording the new leader again cancels the backoff.
@@ -214,6 +215,7 @@ impl Engine {
             held,
             client: concat!("bosingak-rust/", env!("CARGO_PKG_VERSION")).to_owned(),
             max_in_flight: partition.credit_window.max_in_flight(),
+            // The stream goes to the leader's advertised address, and not to a fallback address.
             direct: partition.connection.is_direct(),
             polled: None,
             credit: 0,

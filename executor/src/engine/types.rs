@@ -124,7 +124,8 @@ pub enum Action {
         /// earlier.
         deadline: Duration,
     },
-    /// Drop a handler. The engine ignores its outcome, except after [`super::Engine::interrupt`].
+    /// Drop a handler. The engine ignores its outcome, except after [`super::Engine::interrupt`] has cut a shutdown
+    /// short.
     Abort {
         /// The id from [`Action::Start`].
         work: WorkId,
@@ -142,8 +143,8 @@ pub struct Settled {
     pub delivery: Arc<Delivery>,
     /// The outcome that was reported.
     pub outcome: delivery_outcome::Outcome,
-    /// The server's verdict. It is `Error` only for a permanent error; a report that gets a transient error is sent
-    /// again.
+    /// The server's decision on the report. It is `Error` only for a permanent error; a report that gets a transient
+    /// error is sent again.
     pub verdict: OutcomeVerdict,
     /// The server's full result, including the receipt, which identifies the log entry of the decision.
     pub result: OutcomeResult,

@@ -1,4 +1,5 @@
-//! The built-in handlers: [`Exec`] runs a command, and [`Http`] posts to a URL.
+//! The built-in handlers: [`Exec`] runs a command, and [`Http`] posts to a URL. For both, `links` formats the
+//! dependencies and child counts of a delivery as JSON.
 
 mod exec;
 mod http;

@@ -25,6 +25,7 @@ impl Address {
     pub fn phone(text: &str) -> Result<Self, InvalidMessage> {
         let error = || {
             let expected = "a phone number of 8 to 15 digits is expected, beginning with 0 (Korean) or + and a country";
+            // `to` is the field of a message that holds its address.
             InvalidMessage::new("to", expected)
         };
         let text = text.trim();

@@ -74,6 +74,7 @@ impl Endpoint {
         let roots = match (&config.ca_file, base.scheme()) {
             (Some(path), _) => RootCertificates::File(path.clone()),
             (None, "https") => RootCertificates::System,
+            // Plain HTTP must work on a system without root certificates.
             (None, _) => RootCertificates::Empty,
         };
         let client = outbound::client_builder(roots, &base).map_err(|message| Error::new("ca_file", message))?;

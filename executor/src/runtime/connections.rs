@@ -20,7 +20,8 @@ use crate::rejected_outcomes::outcome_rejections_from_error;
 /// below the 4 s that the engine waits for a leader's `Welcome` message on a new stream.
 const PAUSE_AFTER_AUTH_FAILURE: Duration = Duration::from_secs(3);
 
-/// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried.
+/// The retry policy for looking up leaders. If a node does not respond quickly, the next one is tried. `total` and
+/// `attempt` are the timeouts of the whole lookup and of one request.
 const LEADER_LOOKUP_POLICY: Policy = Policy {
     total: Duration::from_secs(3),
     attempt: Duration::from_millis(700),
@@ -101,6 +102,7 @@ impl Connections {
             if error.as_ref().is_some_and(is_auth_failure) {
                 tokio::time::sleep(PAUSE_AFTER_AUTH_FAILURE).await;
             }
+            // A node that does not lead the partition may name the leader in its error.
             let leader = error.as_ref().and_then(client::Error::leader_endpoint).map(str::to_owned);
             let _ = events.send(NodeEvent::Stream(pool, Event::Closed { stream, leader })).await;
         });

@@ -83,6 +83,7 @@ impl PoolEngine {
     }
 
     fn on_leaders(&mut self, now: Duration, response: Option<&LeadersResponse>) {
+        // A response from a cluster that a restore has replaced counts as a failed lookup.
         let accepted = response.filter(|response| {
             response.epoch.is_none_or(|epoch| self.engine.accept_leaders_epoch(now, epoch, &mut self.actions))
         });
@@ -116,9 +117,11 @@ impl Driver {
             // failover.
             let engine = Engine::new(Settings { seed: uuid::Uuid::now_v7().as_u64_pair().1, ..settings })
                 .with_fallback_addresses(client.endpoints().to_vec())
+                // The server asks that a job runs alone if it may have crashed an executor. These topics ignore that.
                 .with_run_alone_exempt_topics(never_alone.clone())
                 // An aborted handler counts as running until `on_job_end` reports that it has stopped.
                 .with_confirmed_aborts()
+                // An incident describes how a job did not succeed. `advance` logs them.
                 .with_incident_recording();
             PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
         };

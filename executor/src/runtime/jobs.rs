@@ -187,6 +187,7 @@ async fn run_handler(handler: Arc<dyn Handler>, delivery: &Delivery) -> delivery
                 let id = delivery.id();
                 tracing::warn!(%id, ?after, longest = ?RETRY_AFTER_MAX, "a handler's delay was cut to the maximum");
             }
+            // This only builds the report, and does not send it.
             delivery.report(outcome)
         }
         Err(panic) => {

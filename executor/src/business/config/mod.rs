@@ -49,8 +49,8 @@
 //! ```
 //!
 //! - Relative paths start at the directory of the TOML file.
-//! - The subject of a template is the [name](Subject::name) of one of [`Subject::ALL`]. `variables` maps each
-//!   placeholder to one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS).
+//! - The subject of a template is its kind of message: the [name](Subject::name) of one of [`Subject::ALL`].
+//!   `variables` maps each placeholder to one of [`TEMPLATE_FIELDS`](super::TEMPLATE_FIELDS).
 //! - Every provider accepts `rate_per_s`. The HTTP providers accept `timeout_ms` (100..=120,000) and `ca_file` (PEM;
 //!   default: the system's root certificates). Except for Slack, they also accept `base_url` (`https://…`, or `http://`
 //!   to a loopback address).
@@ -118,6 +118,7 @@ pub struct Config {
     smtp: Option<SmtpSection>,
     slack: Option<SlackSection>,
     #[serde(default)]
+    /// By subject, then by language.
     templates: BTreeMap<String, BTreeMap<String, TemplateSection>>,
     /// The base of relative paths.
     #[serde(skip)]

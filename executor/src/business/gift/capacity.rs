@@ -173,6 +173,7 @@ impl ProviderCall<'_> {
             SendOutcome::Unknown { .. } => Duration::ZERO,
             // The message was certainly not sent, so further calls put no gift in doubt.
             SendOutcome::Later { .. } => return,
+            // The provider works, even if it rejects the message or the address no longer exists (`Unregistered`).
             SendOutcome::Accepted { .. } | SendOutcome::Rejected { .. } | SendOutcome::Unregistered => {
                 return self.record_success();
             }

@@ -66,6 +66,7 @@ impl FindGift {
             _ => None,
         };
         if let Some(error) = retry_reason.filter(|_| delivery.attempt() < PENDING_DELIVERY_ATTEMPTS_MAX) {
+            // `None`: the provider has asked for no delay, so the usual backoff applies.
             return report::retry_or_throttle(delivery, None, error);
         }
         let kind = match response {
@@ -99,6 +100,7 @@ impl FindGift {
         let request = GetLinkRequest { namespace, gift_id, holder: 0 };
         let last_attempt =
             self.client.get_link(request).await.map_err(|error| report::outcome_of_cluster_error(&delivery, &error))?;
+        // `account` would mean that the provider or the seller's account there caused a failure.
         let report_finding = |kind: Kind, provider_id| {
             SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: false }.to_outcome()
         };
@@ -142,4 +144,5 @@ impl FindGift {
     }
 }
 
+// Implements `Handler` with this method.
 report::impl_handler!(FindGift::find);

@@ -86,6 +86,7 @@ impl LostSendFinder {
             let (Some(provider), Some(to)) = (provider, to) else { continue };
             let keys: Vec<String> =
                 (1..=lost_sends.last_round).map(|round| format!("{}{round}", keys.prefix)).collect();
+            // `begun` is the earliest time at which a message of this gift may have been sent.
             match provider
                 .search(Search {
                     as_of,

@@ -1,4 +1,5 @@
-//! The handlers that send gifts, and find out whether they were sent.
+//! The handlers that send gifts (`send`), and find out whether they were sent (`find`). `capacity` divides the handlers
+//! among the providers, and `lost_sends` prevents a second message after a restore from a backup.
 //!
 //! These terms occur in all files:
 //!

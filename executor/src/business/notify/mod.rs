@@ -110,6 +110,7 @@ impl Notify {
     async fn deliver(&self, delivery: &Delivery, interrupt_guard: &InterruptGuard) -> Result<Outcome, Outcome> {
         let notice: Notice = report::decode_payload(delivery)?;
         let (subject, link) = self.subject_and_link(delivery, &notice).await.inspect_err(|_| {
+            // No delivery has sent anything, so the next one need not search the providers.
             if delivery.has_no_earlier_effect() {
                 delivery.mark_no_effect();
             }
@@ -158,6 +159,7 @@ impl Notify {
         }
         let namespace = delivery.namespace().to_owned();
         let gift_id = notice.gift.clone();
+        // `holder` is a number that grows with each transfer of the gift.
         let request = GetLinkRequest { namespace, gift_id, holder: notice.holder };
         Ok((
             subject,
@@ -221,8 +223,9 @@ impl Notify {
     ) -> ChannelResult {
         let listed_by = self.term_starts.earlier_sends_ended_by(delivery) + self.listing_delay;
         let mut must_search = !delivery.has_no_earlier_effect();
-        // A provider that deduplicates by key is not searched for earlier messages. The key prevents a duplicate only
-        // on that channel, so a temporary failure must not lead to the next channel.
+        // A provider that deduplicates by key, and still knows the keys used since the trigger fired, is not searched
+        // for earlier messages. The key prevents a duplicate only on that channel, so a temporary failure must not lead
+        // to the next channel.
         let relies_on_deduplication =
             candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
         for (index, candidate) in candidates.iter().enumerate() {
@@ -233,6 +236,7 @@ impl Notify {
                     let Some(permit) = bulkhead.acquire_unless_hung().await else {
                         failures.record_throttle(
                             candidate.channel,
+                            // No retry delay is requested.
                             None,
                             "too many notifications are falling back to it",
                         );
@@ -311,6 +315,8 @@ impl Notify {
     ) -> ChannelResult {
         let channel = candidate.channel;
         let provider = candidate.provider;
+        // `Unregistered` means that the address does not exist, and `Later` that nothing was sent and a retry may
+        // succeed.
         let outcome = provider.send(&candidate.message, &|| interrupt_guard.mark_call_in_flight()).await;
         let is_throttled = outcome.is_throttled();
         match outcome {

@@ -1,4 +1,4 @@
-//! The handlers of payments.
+//! The handlers of payments, one module for each topic. `payments` has the configured providers and shared helpers.
 
 pub(super) mod confirm;
 pub(super) mod payments;

@@ -1,4 +1,5 @@
-//! The configured payment providers, and helpers that the payment handlers share.
+//! The configured payment providers, and helpers that the payment handlers share. To *confirm* a payment is to capture
+//! its money.
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
@@ -95,6 +96,7 @@ impl Payments {
             let known_names: Vec<_> = self.0.keys().copied().collect();
             return Err(Outcome::fail(format!("provider: one of {known_names:?} expected, not {name:?}")));
         };
+        // A throttled delivery is retried without using an attempt. `None` selects the default delay.
         let throttled = || delivery.throttled(None, format!("{JOBS_MAX} calls to {name} are already in flight"));
         // A single provider may use the whole pool.
         let permit = match self.0.len() {

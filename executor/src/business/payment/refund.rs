@@ -73,7 +73,8 @@ pub(super) struct ProviderAmounts {
     pub(super) remaining_won: u64,
 }
 
-/// Returns the amounts in the result of a query, or the outcome to report if no refund can be made now.
+/// Returns the amounts in `queried`, the provider's response with the whole state of the payment. Returns the outcome
+/// to report instead if no refund can be made now.
 pub(super) fn provider_amounts(
     work: &RefundWork,
     delivery: &Delivery,
@@ -87,7 +88,7 @@ pub(super) fn provider_amounts(
         QueryOutcome::Cancelled { captured, remaining_won, .. } => {
             ProviderAmounts { captured_won: captured.amount_won, remaining_won: *remaining_won }
         }
-        // The ledger has a capture, but the provider has none.
+        // The ledger has a capture, but the provider has none: not yet (`Open`), or for good (`Ended`).
         QueryOutcome::Open { status } | QueryOutcome::Ended { status } => {
             return Err(refused_report(work, format!("the provider reports {status}: nothing was captured")));
         }
@@ -120,6 +121,7 @@ fn amount_to_refund(work: &RefundWork, delivery: &Delivery, queried: &Balance) -
     Ok(remaining_won)
 }
 
+/// Returns the report `DONE`. `part` is the number of a partial refund, whose handler also uses this function.
 pub(super) fn done_report(work: &RefundWork) -> Outcome {
     RefundOutcome { payment: work.payment.clone(), kind: Kind::Done.into(), part: work.part, ..Default::default() }
         .to_outcome()

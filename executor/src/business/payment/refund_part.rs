@@ -47,6 +47,7 @@ impl RefundPart {
         let response = Self::send_refund(&work, &provider, queried.tax_free_won, delivery.attempt()).await;
         let (error, needs_review) = match response.outcome {
             CancelOutcome::Done { .. } => return Ok(done_report(&work)),
+            // `Later` is a temporary rejection. If the provider is throttling, the retry uses no attempt.
             CancelOutcome::Later { after, error } => return Ok(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Refused { code, message } => (payments::format_error(&code, &message), true),
             CancelOutcome::Unknown { error } if response.is_stored && delivery.attempt() >= REVIEW_FROM_ATTEMPT => {

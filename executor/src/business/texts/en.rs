@@ -22,6 +22,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("{greeting}, {sender} has sent you a gift.{message}\n\nGift: {item}{until}");
             (format!("A gift from {sender}"), body, "Open the gift")
         }
+        // To the sender, who has paid for a gift that is sent later.
         Subject::Reserved => {
             let body = format!("Your gift for {recipient} is reserved.\n\nGift: {item}\nPaid: {price}");
             let send_at = match values.send_at.as_str() {
@@ -64,6 +65,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("{greeting}, you have a gift you have not used yet.\n\nGift: {item}{until}");
             ("Your gift expires soon".to_owned(), body, "See the gift")
         }
+        // To the operators, about a record that needs manual review.
         Subject::Attention if values.is_about_order() => {
             ("An order needs attention".to_owned(), format!("Order {}: {}", values.gift_id, values.reason), "")
         }

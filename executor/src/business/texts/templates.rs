@@ -70,7 +70,7 @@ impl Templates {
 /// Returns the value of an empty field: "Customer" for the reader's name, and "Someone" for the other person's. A
 /// Korean template appends an honorific to each name, so the Korean words must read well with one.
 fn default_value(field: &str, subject: Subject, language: Language) -> &'static str {
-    // These messages go to the gift's current recipient.
+    // These messages go to the gift's current recipient. `Arrived` announces a gift that was transferred to them.
     let greets_recipient = matches!(subject, Subject::Gift | Subject::Arrived | Subject::ExpiresSoon);
     let (korean, english) = match (field, greets_recipient) {
         ("recipient", true) | ("sender", false) => ("고객", "Customer"),

@@ -88,6 +88,7 @@ impl Exec {
             .stdin(Stdio::piped())
             .stdout(if self.keeps_output { Stdio::piped() } else { Stdio::inherit() })
             .stderr(Stdio::piped())
+            // 0 creates a new group, which the command leads.
             .process_group(0)
             .spawn()
     }

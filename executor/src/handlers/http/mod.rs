@@ -158,6 +158,7 @@ impl Http {
             };
             match response::decide_redirect(&url, response.status(), response.headers()) {
                 Redirect::None if self.keeps_output && response.status().is_success() => {
+                    // The result is the bytes that were read, and the error that interrupted the read, if any.
                     return match response::read_body_prefix(response, OUTPUT_BYTES_MAX + 1).await {
                         (body, None) => delivery.succeed_with_output(body),
                         (_, Some(error)) => no_response_outcome(&delivery, &error),

@@ -120,9 +120,10 @@ impl WorkerOptions {
             let flag_error =
                 |error: crate::business::config::Error| Error { field: "gift", message: error.to_string() };
             let config = Config::read(file).map_err(flag_error)?;
+            // The services are the payment and message providers. `register` adds the handlers that use them.
             let (services, topics) = config.services(builder.client()).map_err(flag_error)?;
             builder = services.register(builder, topics);
-            // `register` has set its own limit, which the flag overrides.
+            // `register` has also set a limit for extending leases, which the flag overrides.
             if let Some(longest) = run.extend_leases {
                 builder = builder.extend_leases(Duration::from_secs(longest));
             }
@@ -133,6 +134,7 @@ impl WorkerOptions {
     }
 
     fn handle_all_topics(&self, builder: Builder, handler: impl Handler + Clone) -> Builder {
+        // Extend each lease until the topic's maximum run time, if it has one.
         let builder = builder.renew_to_max_run_time();
         self.run.topics.iter().fold(builder, |builder, topic| builder.handler(topic, handler.clone()))
     }

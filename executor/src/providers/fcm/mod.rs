@@ -134,6 +134,7 @@ impl MessageProvider for Fcm {
         Box::pin(async move { FindOutcome::CannotTell { reason: reason.to_owned() } })
     }
 
+    /// Returns whether a rejection is caused by the sender's account or credentials, rather than by one message.
     fn is_about_account(&self, code: &str) -> bool {
         // The first codes are OAuth errors from the token request. The last one is about the APNs certificate or the
         // web push key.

@@ -178,6 +178,7 @@ impl TokenCache {
         let assertion = self.account.sign_assertion(SystemTime::now()).map_err(later)?;
         // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
+        // No path segments are added, because the endpoint's base URL is the whole token address.
         let request = self.endpoint.post(&[]).header("content-type", "application/x-www-form-urlencoded");
         match self.endpoint.send(request.body(body)).await {
             Ok(response) => interpret_response(&response),

@@ -187,9 +187,11 @@ impl Smtp {
         };
         let permit = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.connection_permits.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
+            // `None`: no particular delay is requested before the retry.
             return SendOutcome::throttled(None, "no connection was free in time");
         };
         match relay.run_session(&content, on_handover).await {
+            // `provider_id` identifies the message at the provider.
             Ok(()) => SendOutcome::Accepted { provider_id: content.message_id },
             Err(failure) => failure_outcome(failure, &message.to),
         }

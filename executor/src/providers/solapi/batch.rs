@@ -32,6 +32,7 @@ pub(super) struct PreparedMessage {
     /// The hash of the idempotency key, which identifies the message in responses and in the message list.
     pub(super) tag: String,
     pub(super) to: Address,
+    /// Whether SOLAPI itself sends a text message if this message fails after it was accepted.
     pub(super) fallback: Fallback,
     /// The time by which its call must start.
     pub(super) deadline: Option<Instant>,
@@ -100,6 +101,7 @@ impl Solapi {
         let messages = messages.iter().map(|message| &message.body).collect();
         // One recipient may get two gifts in the same batch.
         let body = SendManyRequest { messages, allow_duplicates: true, show_message_list: true };
+        // `Later`: the messages were certainly not accepted. `after: None`: SOLAPI has asked for no particular delay.
         let later = |error| SendOutcome::Later { after: None, error };
         let authorization = self.new_authorization_header().map_err(later)?;
         let body = serde_json::to_vec(&body).map_err(|error| later(error.to_string()))?;

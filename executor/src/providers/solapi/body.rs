@@ -51,6 +51,7 @@ pub(super) struct KakaoOptions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Button {
+    /// Always `WL`, a web link.
     pub(super) button_type: &'static str,
     pub(super) button_name: String,
     /// The URL for mobile devices.

@@ -33,6 +33,7 @@ pub struct Kakao {
 }
 
 impl Kakao {
+    /// Validates a message, and builds the body of its request.
     pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let to = message.to.as_korean_phone().ok_or_else(|| {

@@ -103,7 +103,7 @@ pub(super) enum MessageStatus<'a> {
     ReplacedByText { to: &'a str, tag: Tag, since: SystemTime },
 }
 
-/// A message that a search by tag has found. Messages are ordered by their delivery state.
+/// A message that a search by tag has found. Messages are ordered by their delivery state, the best one last.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ListedMessage {
     pub(super) delivery_state: DeliveryState,

@@ -69,6 +69,7 @@ macro_rules! message_provider {
                 Box::pin(self.account.find(search, self.channel()))
             }
 
+            // `provider_id` is SOLAPI's id of an accepted message.
             fn result<'a>(&'a self, provider_id: &'a str) -> BoxFuture<'a, FindOutcome> {
                 Box::pin(async move { self.account.delivery_status(provider_id).await.outcome })
             }
@@ -77,6 +78,7 @@ macro_rules! message_provider {
                 Box::pin(self.account.delivery_status(provider_id))
             }
 
+            // An error about the account, such as an empty balance, affects all messages.
             fn is_about_account(&self, code: &str) -> bool {
                 status::is_about_account(code)
             }

@@ -44,7 +44,7 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
     let text = sanitize_provider_text(&text, to);
     let error = format!("HTTP {status}: {text}");
     let code = || match error_body.error_code.clone() {
-        // The status shows that it is about the account, even if the code is unknown.
+        // The status shows a problem of the SOLAPI account, such as a wrong key, even if the code is unknown.
         Some(code) if (401..=403).contains(&status) && !is_about_account(&code) => format!("HTTP {status} {code}"),
         Some(code) => code,
         None => format!("HTTP {status}"),
@@ -91,6 +91,7 @@ fn status_outcome(
             SendOutcome::Later { after: retry_after, error: format!("{code}: {text}") }
         }
         DeliveryState::Failed => SendOutcome::Rejected { code: code.to_owned(), message: text },
+        // `provider_id` is SOLAPI's id of the message.
         DeliveryState::Pending | DeliveryState::Delivered => SendOutcome::Accepted { provider_id: id.to_owned() },
     }
 }

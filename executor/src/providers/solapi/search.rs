@@ -36,6 +36,7 @@ impl Solapi {
     /// Searches for a message of this channel. For KakaoTalk, that includes the text message that replaces it.
     pub(super) async fn find(&self, search: Search<'_>, channel: Channel) -> FindOutcome {
         let Some(number) = PhoneNumber::from_address(search.to) else { return FindOutcome::NotFound };
+        // `keys` are the idempotency keys that the message may have had. It was not sent before `not_before`.
         let tags = search.keys.iter().filter_map(|key| list::parse_tag(&tag(key))).collect();
         let tag_search = TagSearch {
             listing_delay: search.listing_delay,

@@ -20,6 +20,7 @@ pub struct Sms {
 }
 
 impl Sms {
+    /// Validates a message, and builds its part of the request to SOLAPI.
     pub(super) fn prepare(&self, message: &Message) -> Result<MessageBody, InvalidMessage> {
         message.validate()?;
         let number = PhoneNumber::from_address(&message.to).ok_or_else(|| {

@@ -76,6 +76,7 @@ pub(super) fn is_about_account(code: &str) -> bool {
     CODES.contains(&code) || ["HTTP 401", "HTTP 402", "HTTP 403"].iter().any(|status| code.starts_with(status))
 }
 
+/// Returns the shortest wait after an error of the account. Zero leaves the delay to the cluster.
 pub(super) fn account_retry_after(code: &str) -> Duration {
     if code == GROUP_FAILED { GROUP_RETRY_AFTER } else { Duration::ZERO }
 }

@@ -2,6 +2,9 @@
 //!
 //! In the provider's terms, to *confirm* a payment is to capture its money, and to *cancel* it is to refund it. A
 //! confirmation is `Done` only if the payment key, the order and the amount match the request.
+//!
+//! A query finds a payment `Done` (captured), `Cancelled` (refunded, fully or in part), `Open` (not captured yet) or
+//! `Ended` (never to be captured).
 
 use std::time::SystemTime;
 
@@ -90,7 +93,7 @@ pub(super) fn interpret_confirm(
     let error = describe_error(&response, error_body.as_ref());
     let after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
-    // `classify_unlisted` covers the responses without an error code that this adapter knows.
+    // The HTTP status decides only if the response has no error code that this adapter knows.
     match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
         (Some(ConfirmCode::Declined), _, Some(ErrorBody { code, message })) => {
             NextStep::Query(InconclusiveError { code, message, is_rejected: true })

@@ -76,7 +76,8 @@ impl MailResultReporter {
         }
     }
 
-    /// Sends the e-mail. Once the relay can accept it, the call outlives the handler.
+    /// Sends the e-mail. Once it is handed over, the call outlives the handler, and `interrupt_guard` records that the
+    /// handler cannot be stopped safely.
     pub(super) async fn send(
         &mut self,
         relay: Messenger,
@@ -119,6 +120,7 @@ async fn report_result(client: Client, mut report: ReportMailRequest, progress: 
         MailProgress::Sending { call, .. } => match call.await {
             SendOutcome::Accepted { provider_id } => report = ReportMailRequest { sent: true, provider_id, ..report },
             SendOutcome::Unknown { .. } => return,
+            // The e-mail was certainly not accepted: it was rejected, its address is gone, or it must be retried later.
             SendOutcome::Rejected { .. } | SendOutcome::Unregistered | SendOutcome::Later { .. } => {}
         },
     }

@@ -305,8 +305,10 @@ impl SendGift {
             namespace: delivery.namespace().to_owned(),
             gift_id: work.gift.clone(),
             round: work.round,
+            // This executor understands the response's `later`.
             can_wait: true,
             without_provider: without_provider.map(i32::from).collect(),
+            // If it has no provider for any remaining channel, the response is `busy`, and the gift does not fail.
             leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER,
             ..BeginSendRequest::default()
         }

@@ -122,6 +122,7 @@ impl Turn<'_> {
     fn snooze_with_unknown_outcome(&self, error: &str) -> ChannelResult {
         // The executor logs a snooze only at the level DEBUG.
         tracing::info!(gift = self.work.gift, provider = self.provider.name(), error, "in doubt; will search again");
+        // `None`: the provider has not asked for a delay.
         ChannelResult::Finished(report::snooze_for_provider(self.delivery, None, error))
     }
 
