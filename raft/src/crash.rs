@@ -64,14 +64,16 @@ pub const POINTS: [&str; 28] = [
 
 /// The steps of moving a replica, in order.
 pub const MOVE_STEPS: [&str; 8] = [
-    // On the leader: `membership` and `moves`.
+    // On the leader: `membership` and `moves`. An empty replica exists, but is not a member yet.
     "move-created",
     // The new replicas exist, and have yet to catch up.
     "move-admitted",
     "move-caught-up",
     // Leadership was transferred to one of the new voters.
     "move-transferred",
+    // Raft's joint state: both the old and the new voters decide.
     "move-joint",
+    // The new membership is committed.
     "move-changed",
     // On the node that deletes its replica: `host`.
     "move-stopped",

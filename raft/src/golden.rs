@@ -44,7 +44,7 @@ fn small_files_are_read_and_written_the_same() {
     std::fs::write(group_dir.current_file_path(), golden_bytes).unwrap();
     assert_eq!(group_dir.read_current_file().unwrap(), Some(current));
 
-    // The cluster's name, the node's id and the number of partitions.
+    // The cluster's name, the node's id and the number of partitions. `&[]`: the log has no groups.
     let open = |dir: &Path| crate::identity::tests::open(dir, ("berlin", 7, 16), &[]).unwrap();
     let identity = open(dir.path());
     identity.record_sender(3 << 32 | 1).unwrap();
@@ -70,6 +70,7 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     batch.add_to_counter(&[7], -5);
     let config = StoreConfig { memory_bytes: 8 << 20, write_buffer_bytes: 1 << 20, background_threads: 1 };
     let dir = tempfile::tempdir().unwrap();
+    // `None`: no compaction filter.
     let store = Store::open_standalone(dir.path(), &config, None).unwrap();
     store.write(batch).unwrap();
     let golden_values = [("applied", [0, 1].as_slice()), ("membership", &[0, 2]), ("counter", &[7])]

@@ -1,4 +1,6 @@
 //! Names, labels and descriptions of this crate's metrics. Label `partition` is the partition's number.
+//!
+//! A *checkpoint* is a flush of a replica's rows, after which older log entries can be purged.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Small files and directories that must survive a crash.
+//! Small files and directories that must survive a crash. `checksummed` adds checksums to lines of text, and `scratch`
+//! provides temporary directories for fuzz targets.
 
 pub(crate) mod checksummed;
 #[cfg(any(test, feature = "fuzzing"))]

@@ -36,7 +36,7 @@ pub const PEER: Target = Target::new("raft-peer", fuzz_peer_message);
 /// Memberships, as encoded in the log, in a store and on the wire.
 pub const MEMBERS: Target = Target::new("raft-members", fuzz_membership);
 
-/// The small files of a data directory. The first byte selects the file.
+/// The small files of a data directory. The first byte selects the file. A test run generates 4,000 inputs.
 pub const SMALL_FILES: Target = Target::new("raft-small-files", fuzz_small_file).input_count(4_000);
 
 /// Asserts that a valid message survives a round trip. Returns whether it is valid.
@@ -55,6 +55,7 @@ fn fuzz_peer_message(bytes: &[u8]) -> bool {
     let Ok(frame) = wire::Frame::decode(bytes) else { return false };
     let again = wire::Frame::decode(&frame.encode_to_vec()[..]).expect("what was written is read");
     assert_eq!(again, frame);
+    // `Appended` is the reply to `Append`, and `BallotReply` is the reply to a vote request.
     match frame.body {
         Some(Body::Append(body)) => assert_round_trip::<_, AppendEntriesRequest<TypeConfig>>(body),
         Some(Body::Appended(body)) => assert_round_trip::<_, AppendEntriesResponse<TypeConfig>>(body),

@@ -28,6 +28,7 @@ impl GroupInner {
     /// Returns the newest hint, unless its leader has stopped repeating it.
     pub(crate) fn fresh_leader_hint(&self) -> Option<GroupView> {
         let hint = self.leader_hint.lock();
+        // A hint stays fresh for twice the longest election timeout.
         let fresh = hint.as_ref().filter(|hint| hint.received_at.elapsed() < self.timing.election_max * 2);
         fresh.map(|hint| hint.view.clone())
     }
@@ -109,6 +110,7 @@ impl GroupInner {
                 // other replica noticed.
                 Health::NoReplica => true,
                 Health::Running => is_fresh && hinted.term >= published.term,
+                // `Rebuilding`: the replica is being reopened after its openraft task died.
                 Health::Rebuilding | Health::Halted(_) | Health::Stopped => false,
             };
             let changes = applies && (!published.we_lead || hinted.term > published.term) && *published != hinted;

@@ -1,4 +1,8 @@
 //! One Raft group as seen from one node.
+//!
+//! - `hints`: the leader's announcements, which a node without a usable replica follows.
+//! - `placement`: the nodes that have the replicas.
+//! - `transfer`: ends this node's leadership.
 
 pub(crate) mod hints;
 pub(crate) mod placement;

@@ -68,6 +68,7 @@ impl GroupInner {
     pub(crate) fn local_replica_membership(&self) -> Option<Arc<StoredMembership>> {
         let membership = match self.running_replica() {
             Ok(replica) => replica.raft.server_metrics().borrow_watched().membership_config.clone(),
+            // The entry on which a replica halted is recorded with the membership of that time.
             Err(_) => self.skipped_entries.halting_entry()?.membership,
         };
         membership.log_id().is_some().then_some(membership)

@@ -14,19 +14,20 @@ impl GroupInner {
     pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
         let replica = self.running_replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let led_for = self.leads_since.lock().elapsed();
-        // This is the leader's lease, which a majority's acknowledgements renew.
         Some(self.lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
     }
 
     /// See [`Group::has_live_leader`](crate::Group::has_live_leader).
     pub(crate) fn has_live_leader(&self) -> bool {
-        // A node without a usable replica relies on hints, the announcements that leaders send to all nodes.
+        // A replica is not usable while it is being filled, or if it may have been removed. A node without a usable one
+        // relies on hints, the announcements that leaders send to all nodes.
         let follows_hints =
             || matches!(self.health(), Health::NoReplica | Health::Running) && !self.has_usable_replica();
         self.has_quorum_or_leader_contact() || (self.fresh_leader_hint().is_some() && follows_hints())
     }
 
-    /// Returns the lag of the local replica. See [`Group::entries_behind`](crate::Group::entries_behind).
+    /// Returns the lag of the local replica, or `None` unless it is catching up. See
+    /// [`Group::entries_behind`](crate::Group::entries_behind).
     pub(crate) fn entries_behind(&self) -> Option<u64> {
         let applied = *self.applied_index.borrow();
         self.running_replica().ok()?.entries_behind(applied, self.has_live_leader(), &self.timing)

@@ -48,6 +48,7 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
         )));
     }
     group.last_transfer_term.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
+    // `trigger()` is openraft's handle for manual actions, and has nothing to do with the scheduler's triggers.
     let started = replica.core_gate.call(replica.raft.trigger().transfer_leader(target)).await;
     started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();

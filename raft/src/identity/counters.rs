@@ -4,7 +4,7 @@
 //! has a counter that rises while its log changes, and all nodes store all counters. A node announces a value of its
 //! own only once it is durable. If a peer knows a higher one, no crash can explain it.
 //!
-//! Both ends of a stream check this before they use its first message.
+//! Both ends of a stream between two nodes check this before they use its first message.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -115,7 +115,8 @@ impl DataDirectory {
         Ok(directory)
     }
 
-    /// Checks that every group in the log has its replica. In a new directory, writes `NODE` instead.
+    /// Checks that each of `groups`, the Raft groups in the shared log, has its replica. In a new directory, writes
+    /// `NODE` instead.
     pub(crate) fn finish_opening(&mut self, groups: &[u32]) -> Result<(), Error> {
         let Some(text) = &self.unwritten_node_file else {
             return match first_missing_state_path(&self.dir, self.partitions, groups)? {

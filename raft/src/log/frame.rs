@@ -20,6 +20,7 @@ pub const FRAME_HEAD_BYTES: usize = 13;
 /// The group id of records that belong to the segment itself.
 pub const NO_GROUP: u32 = u32::MAX;
 
+/// A log id is an entry's term and index.
 const LOG_ID_BYTES: usize = 16;
 const BATCH_BODY_BYTES: u32 = 8;
 
@@ -74,7 +75,7 @@ impl Frame<'_> {
     }
 }
 
-/// Appends a record to `buf`; `body` writes what follows the head.
+/// Appends a record to `buf`. `body` writes what follows the head, and `seed` is the segment's initial checksum state.
 pub fn append_record(
     buf: &mut Vec<u8>,
     seed: &Hasher,

@@ -100,6 +100,7 @@ fn fuzz_segments(input: &[u8]) -> bool {
     let Ok(script) = LogScript::decode(input) else { return false };
     let disk = MemoryDisk::default();
     let dir = Path::new("log");
+    // The argument is the size of the whole log, which has at most four segments.
     let mut replay = Replay::new(4 * SEGMENT_BYTES);
     let mut end = 0;
     for (number, script_segment) in script.segments.iter().take(4).enumerate() {

@@ -17,6 +17,7 @@ fn sample_vote() -> Vote {
     Vote { leader_id: LeaderId { term: 7, voted_for: 9 << 32 | 1 }, committed: true }
 }
 
+/// Returns a group's vote and log positions, as a segment's header stores them.
 fn sample_marks() -> GroupMarks {
     let committed = Some(log_id(7, 40));
     let purged = Some(log_id(6, 30));
@@ -60,6 +61,7 @@ fn records_are_read_and_written_the_same() {
         golden_bytes
     };
     for (name, entry) in sample_entries() {
+        // `Rewrite` is the copy of an entry whose segment file is about to be dropped.
         for (kind, record) in
             [(RecordKind::Entry, Record::Entry(entry.log_id)), (RecordKind::Rewrite, Record::Rewrite(entry.log_id))]
         {
@@ -70,6 +72,7 @@ fn records_are_read_and_written_the_same() {
         }
     }
     let id = log_id(7, 41);
+    // The record that starts a batch holds the offset up to which the segment was already durable.
     let body = |buf: &mut Vec<u8>| buf.extend_from_slice(&0x1234u64.to_le_bytes());
     check("batch", NO_GROUP, RecordKind::Batch, Some(Record::Batch(0x1234)), &body);
     let groups = vec![(5, sample_marks()), (6, GroupMarks::default())];
@@ -89,6 +92,7 @@ fn records_are_read_and_written_the_same() {
         frame::put_optional_log_id(buf, Some(&id));
     });
     check("forget", 5, RecordKind::Forget, Some(Record::Forget), &|_| ());
+    // Asserts that every golden file of the folder was used.
     golden.done();
 }
 
@@ -104,6 +108,7 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     // Segment 3, whose predecessor ends at the offset 0x1234.
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
     let current_bytes = std::fs::read(&segment.path).unwrap();
+    // Unlike `golden.bytes`, this returns the golden file without comparing it.
     let golden_bytes = golden.recorded_bytes("begin", &current_bytes[..end as usize]);
     let mask_random_bytes = |bytes: &[u8]| {
         let mut bytes = bytes[..end as usize].to_vec();

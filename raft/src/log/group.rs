@@ -203,7 +203,8 @@ impl GroupState {
         before - self.cache_bytes
     }
 
-    /// Panics unless the first four [invariants](super#invariants) of the log hold.
+    /// Panics unless the marks, the locations, the usage of segments and the cache agree. These are the first four
+    /// [invariants](super#invariants) of the log.
     pub fn check_invariants(&self) {
         let live = self.marks.first_index..self.marks.next_index();
         assert_eq!(self.locations.first_index..self.locations.next_index(), live, "indexes with a location");

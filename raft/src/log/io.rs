@@ -154,7 +154,7 @@ impl<W: WrapFiles> LogIo for W {
     }
 }
 
-/// Adds this delay to every sync of a segment, to simulate a slow disk in benchmarks.
+/// Adds this delay to every sync of a log file, to simulate a slow disk in benchmarks.
 #[derive(Debug)]
 pub struct SlowSync(pub Duration);
 

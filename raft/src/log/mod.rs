@@ -17,7 +17,8 @@
 //! # Terms
 //!
 //! - A **segment** is one file of the log. It is **sealed** once the writer has moved on to the next one.
-//! - An entry is **live** until its group purges, truncates or forgets it. A live entry **pins** its segment.
+//! - An entry is **live** until its group purges or truncates it, or the whole group is removed (*forgotten*). A live
+//!   entry **pins** its segment.
 //! - The **marks** of a group are its vote, and the positions of its first, last, committed and purged entries.
 //! - A `group_id` is a group's id in the log. Each replica that a node creates gets a new one.
 //! - A **torn** write is one of which only a part reached the disk before a crash.
@@ -46,6 +47,8 @@
 //!   prevents the start.
 //! - A failed write or sync is final: all queued requests and later calls fail, and [`Log::watch_failure`] reports the
 //!   error. The node must exit, because the kernel may drop pages that it could not write.
+//! - `io` has the file operations, and `latency` times the writes. `membership` encodes a group's members, `skipped`
+//!   lists the entries that operators have skipped, and `verify` checks the log of a stopped node.
 
 mod frame;
 #[cfg(any(test, feature = "fuzzing"))]

@@ -24,7 +24,7 @@ pub enum WriteOp {
     Append(Vec<Entry>, IOFlushed<TypeConfig>),
     /// Save a vote, sync and reply.
     Vote(Vote, ReplySender),
-    /// Drop entries after this one.
+    /// Drop the entries after this one, or all entries for `None`.
     Truncate(Option<LogId>),
     /// Drop entries up to this one.
     Purge(LogId),

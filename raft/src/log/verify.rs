@@ -50,6 +50,7 @@ impl OfflineLogReader {
 
     /// Returns the id of a group's last entry.
     pub fn last_log_id(&self, group_id: u32) -> Option<LogId> {
+        // Each group has a pair: its marks (vote and log positions), and the locations of its entries.
         self.replay.groups.get(&group_id)?.0.last_log_id
     }
 
@@ -114,6 +115,7 @@ fn check_records(segment: &Segment, bytes: &[u8]) -> Result<u64, Error> {
     while at < bytes.len() {
         let corrupt = |reason: String| Error::Corrupt { path: segment.path.clone(), offset: at as u64, reason };
         let frame = frame::parse(&bytes[at..], &segment.checksum_seed).map_err(|reason| corrupt(reason.to_owned()))?;
+        // A `Rewrite` is a copy of an entry, made so that the segment with its first record can be deleted.
         if frame.kind == RecordKind::Entry as u8 || frame.kind == RecordKind::Rewrite as u8 {
             frame::decode_entry(Bytes::copy_from_slice(frame.body)).map_err(corrupt)?;
         }

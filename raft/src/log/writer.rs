@@ -3,7 +3,7 @@
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 //!
 //! A *segment* is one file of the log, and a group's *marks* are its vote and log positions. An entry is *live* until
-//! its group purges, truncates or deletes it.
+//! its group purges or truncates it, or until `Forget` removes the whole group from the log.
 //!
 //! ```text
 //! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments

@@ -84,6 +84,7 @@ impl Acceptor {
                 match acceptor.handshake(stream).await {
                     Ok(incoming) => drop(connections.send(Ok(incoming)).await),
                     Err(error) => {
+                        // The transport and the connection limit report a rejection as `InvalidData`.
                         let refused = error.kind() == io::ErrorKind::InvalidData;
                         if refused && acceptor.log_throttle.should_log(&from.ip().to_string(), Instant::now()) {
                             tracing::warn!(%from, %error, "the peer port rejected a connection");

@@ -106,12 +106,14 @@ impl Dialer {
             None if matches!(status.code(), Code::FailedPrecondition | Code::PermissionDenied) => {
                 ConnectError::Refused(status.message().to_owned())
             }
+            // Any other status comes from a different gRPC service.
             None => ConnectError::Refused(format!("that is not a peer port; see listen.peers ({})", status.code())),
             Some(cause) => ConnectError::Refused(format!(
                 "the peer ended the connection ({}); check that this is its peer port, and both nodes' TLS settings",
                 error_chain(cause)
             )),
         };
+        // `control` opens the stream of the control lane.
         let mut replies = client
             .control(self.request_with_headers(peer, tokio_stream::once(call)))
             .await

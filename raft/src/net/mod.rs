@@ -2,6 +2,9 @@
 //! kinds of traffic, and are unrelated to the lanes of triggers.
 //!
 //! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
+//!
+//! `link` opens the connections to peers, and `incoming` accepts theirs. `client` sends Raft messages, and `server`
+//! passes them to their replicas. `coalesce` lets the messages of several groups share one write.
 
 mod addresses;
 pub(crate) mod admission;

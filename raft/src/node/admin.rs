@@ -60,6 +60,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         // An operator corrects the addresses of a member.
         Action::Readdress(member) => into_reply(addresses::handle_readdress(&node, &group, member.into()).await),
         // These three check, record and look up an operator's decision to skip a log entry that halts replicas.
+        // `MaySkip` gets `No` if the replica has not reached the entry.
         Action::MaySkip(entry) => group
             .skipped_entries
             .check_skippable(entry.index, entry.digest)
@@ -86,6 +87,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::HasReplica(id) => yes_no(
             group.running_replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id),
         ),
+        // Asks the leader whether a replica still belongs to the group. After `No`, the stale replica may be deleted.
         Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|error| into_reply(Err(error)), yes_no),
         // The counters with which nodes detect a data directory that was replaced with an older copy.
         Action::Counters(theirs) => {

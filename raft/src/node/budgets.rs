@@ -23,7 +23,6 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if replicas == 0 {
             continue;
         }
-        // `None` if the process's limit is high enough.
         let wanted = node.store_resources.recommended_file_limit(replicas);
         if wanted.is_some() && !has_warned {
             tracing::warn!(

@@ -110,6 +110,7 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
         let reason = format!("{:?} is not between {min:?} and {max:?}", timing.heartbeat);
         return refuse("timing.heartbeat", reason);
     }
+    // The follower lease is the time after a leader's message in which a follower neither votes nor starts an election.
     let lowest_election_min = timing.follower_lease() + timing.heartbeat * 5 / 2;
     if timing.election_min < lowest_election_min {
         let reason = format!(

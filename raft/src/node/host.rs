@@ -60,6 +60,7 @@ pub(crate) struct NodeInner {
     pub(crate) log: Mutex<Option<Arc<Log>>>,
     pub(crate) call_handler: RwLock<Option<Arc<dyn CallHandler>>>,
     pub(crate) fatal_error: watch::Sender<Option<String>>,
+    /// While set, this node avoids leadership: during a shutdown, or for as long as an operator wants.
     pub(crate) draining: AtomicBool,
     /// While set, this node leads only groups that no other node can lead.
     pub(crate) is_disk_full: AtomicBool,
@@ -298,10 +299,12 @@ impl NodeInner {
         group.set_replica_and_health(None, Health::NoReplica);
         group.applied_index.send_replace(0);
         metrics::reset_replica_gauges(partition);
+        // Tests can crash the process at these named points.
         crash::point_during_move("move-stopped").await;
         // Installing a snapshot may have changed the rows directory since `existing` was read.
         let existing = group_dir.read_current_file()?.unwrap_or(existing);
         group_dir.mark_deleted(&existing).map_err(|e| Error::io("write CURRENT", e))?;
+        // At this point `CURRENT` marks the replica as deleted, but its log and its rows still exist.
         crash::point_during_move("move-vacated").await;
         group.skipped_entries.load(&self.identity.state_dir(partition))?;
         self.delete_replica_log(log_group_id(partition, existing.incarnation)).await?;
@@ -309,6 +312,7 @@ impl NodeInner {
             // A reader that takes longer keeps the open files, and the disk space, until it ends.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
         }
+        // `None`: no directory of rows is kept.
         let swept = tokio::task::spawn_blocking(move || group_dir.delete_dirs_except(None)).await;
         swept.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
     }
@@ -394,6 +398,7 @@ impl NodeInner {
         timeout: Duration,
     ) -> Result<Bytes, CallError> {
         let call = Body::Call(wire::Call { request });
+        // The call concerns the whole node, so the partition number 0 is only a placeholder.
         match self.send_control_request(member.node, &member.peer_endpoint, 0, call, timeout).await? {
             Body::CallReply(wire::CallReply { outcome: Some(outcome) }) => match outcome {
                 wire::call_reply::Outcome::Reply(reply) => Ok(reply),

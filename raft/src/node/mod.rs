@@ -1,4 +1,13 @@
 //! One node: the shared log, the Raft groups (one for each partition), and the connections to peers.
+//!
+//! - `host`: the state behind [`Node`], and the creation and removal of replicas.
+//! - `running`: startup, shutdown, and operations on all groups.
+//! - `cluster`: the bootstrap and membership changes. `admin` has the requests between nodes.
+//! - `leaders`: decides and announces which node leads each group.
+//! - `supervisor`: restarts a replica whose openraft task has died.
+//! - `budgets`: divides the write buffers and open files among the replicas.
+//! - `purge`: deletes the log entries that are no longer needed.
+//! - `skip`: the agreement to skip an entry that halts the replicas.
 
 pub(crate) mod admin;
 pub(crate) mod budgets;

@@ -63,6 +63,7 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     }
 
     let (bytes, age) = progress.bytes_and_time_since_checkpoint();
+    // A scrub needs the log purged up to `scrub_purge_index`, and only entries in a checkpoint can be purged.
     let scrub_needs_checkpoint = progress.scrub_purge_index.load(Ordering::Relaxed) > progress.checkpoint_index();
     if (scrub_needs_checkpoint || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
         && replica.core_gate.call(replica.raft.trigger().snapshot()).await.is_err()
@@ -93,7 +94,7 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
         &replica.outgoing_copies.snapshot_indexes(),
     );
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
-        // This fails only if the core is stopping or has died, which the supervisor handles.
+        // This fails only if the replica's openraft task is stopping or has died, which its supervisor task handles.
         let _ = replica.core_gate.call(replica.raft.trigger().purge_log(upto)).await;
     }
 }

@@ -159,6 +159,7 @@ impl NodeInner {
         node.tasks.spawn(counter_task.run());
         node.tasks.spawn(balance::run(node.clone()));
         node.tasks.spawn(elections::run(node.clone()));
+        // Announces a new address of this node, and writes changed addresses into memberships.
         node.tasks.spawn(addresses::run(node.clone()));
         node.tasks.spawn(purge::run(node.clone()));
         // Learns the leaders of the partitions that have no replica here.
@@ -175,6 +176,7 @@ impl NodeInner {
 
     /// Opens the replicas in the data directory, and finishes deletions that a crash interrupted.
     async fn open_replicas(self: &Arc<Self>) -> Result<(), Error> {
+        // A partition's file `CURRENT` names its replica on this node. Replica id 0 means that it was deleted.
         let stored =
             (0..self.config.partitions).filter_map(|partition| self.group_dir(partition).read_current_file().ok()?);
         self.store_resources.check_file_limit(stored.filter(|current| current.replica_id != 0).count())?;
@@ -302,7 +304,8 @@ impl NodeInner {
         // A new replica may need a full snapshot. The leader's own timeouts are shorter than this one.
         let request_timeout =
             if matches!(action, Action::Describe(_)) { retry_period } else { Duration::from_secs(630) };
-        // These requests are retried with the next leader if the current one fails.
+        // These requests are retried with the next leader if the current one fails: `Place` sets the voters, `Join`
+        // adds a learner, and `Describe` reads the leader's view of the group.
         let retries_unavailable = matches!(action, Action::Place(_) | Action::Join(_) | Action::Describe(_));
         let mut failing_since: Option<Instant> = None;
         let mut suggested_leader: Option<Leader> = None;
@@ -376,6 +379,7 @@ fn open_storage(config: &Config) -> Result<(DataDirectory, Log, StoreResources),
     let io: Box<dyn LogIo> =
         if config.sync_delay.is_zero() { Box::new(FileIo) } else { Box::new(SlowSync(config.sync_delay)) };
     let log = Log::open(data_directory.log_dir(), config.log.clone(), io)?;
+    // Checks that every group in the log has its replica, or writes the file `NODE` into a new directory.
     data_directory.finish_opening(&log.group_ids())?;
     let store_resources = StoreResources::new(&config.store, config.partitions as usize)?;
     Ok((data_directory, log, store_resources))

@@ -33,7 +33,7 @@ const RECEIVING_SNAPSHOT: &str = "a snapshot is being received";
 pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
     pub rows_scrubbed_index: u64,
-    /// No file has data that an entry up to this index has removed. At most `rows_index`.
+    /// No file has data that an entry up to this index has removed. At most `rows_scrubbed_index`.
     pub files_scrubbed_index: u64,
     /// Since when the partition has had abandoned files: the log of a deleted replica, or an unfinished snapshot
     /// transfer. No log entry updates them, so they may still have data that was erased elsewhere.
@@ -170,6 +170,7 @@ impl FileScrub {
             _ => {
                 let (current, store) = current_store(node, partition)?;
                 let progress = node.group(partition)?.running_replica()?.rows.progress.clone();
+                // Setting the flag keeps a new transfer from starting while the directory is deleted.
                 if group_dir.incoming_snapshot_dir().exists()
                     && !progress.is_receiving_snapshot.swap(true, Ordering::AcqRel)
                 {
@@ -207,6 +208,8 @@ impl FileScrub {
     }
 }
 
+/// Lists what may still hold removed data: former rows, checkpoints, a partly received snapshot, and RocksDB files that
+/// are not part of the store.
 fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<Vec<PathBuf>, String> {
     let mut files = node.group_dir(partition).other_data_dirs(current);
     if current.replica_id != 0 {

@@ -29,7 +29,8 @@ pub(crate) struct ReadBarrier {
 }
 
 impl ReadBarrier {
-    /// Waits for a leadership check that began after this call. Returns the read index.
+    /// Waits for a leadership check that began after this call, and until this replica has applied everything that was
+    /// committed before. Returns the read index.
     pub(crate) async fn wait(
         &self,
         partition: u32,

@@ -2,6 +2,9 @@
 //!
 //! The **core** is openraft's task. A new replica starts empty, and is **filled** once it has applied the entry that
 //! gave it its final role: voter, or any member in partition 0.
+//!
+//! `adapter` implements openraft's state machine trait. `progress` has the state that a replica's parts share, such as
+//! its last checkpoint and the reason for a failure. `uptime` is the clock of the leader lease.
 
 pub(crate) mod adapter;
 pub(crate) mod apply;
@@ -150,6 +153,7 @@ impl RunningReplica {
                 None => Error::Raft(fatal.to_string()),
             })?;
         let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current_file.replica_id]);
+        // A replica that has run before, in a group with other voters, may have granted a lease to a leader.
         let contact = Arc::new(LeaderContact::new(parameters.timing, has_voted && !is_only_voter));
         // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
         // would be a vote for itself.
@@ -158,6 +162,7 @@ impl RunningReplica {
         let is_filled = current_file.replica_id
             == replica_id(node_of_replica(current_file.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
             || is_full_member(&rows.store().applied_state()?.membership, parameters.partition, current_file.replica_id);
+        // Start the core, so that its tasks follow the schedule of the node's ticker.
         parameters.ticker.run_with_tick_schedule(|| raft.run());
         let replica = RunningReplica {
             id: current_file.replica_id,

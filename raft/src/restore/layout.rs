@@ -43,6 +43,7 @@ impl Layout {
         let members = self.members.iter().filter(|member| self.has_replica(partition, member.node));
         let members: BTreeMap<u64, Member> =
             members.map(|member| (self.replica_id_on(member.node), member.clone())).collect();
+        // One set of voters. openraft takes a list because a membership change has two.
         Membership::new(vec![voters], members).map_err(|error| Error::Raft(error.to_string()))
     }
 }

@@ -1,7 +1,10 @@
 //! Builds the data directory of a node of a new cluster from the rows of an old cluster.
 //!
-//! The file `RESTORING` is written first and removed last. While it exists, no node starts on the
-//! directory, and another restore may empty it.
+//! The file `RESTORING` is written first and removed last. While it exists, no node starts on the directory, and
+//! another restore may empty it.
+//!
+//! `source` opens the old rows, and `layout` lists the new nodes and their replicas. `split` provides the stores for
+//! dividing each old partition among several new ones.
 
 mod layout;
 mod source;
@@ -146,8 +149,8 @@ impl RestoreTarget {
         GroupDir::new(self.config.dir.join("state").join(partition.to_string()))
     }
 
-    /// Returns the content of a new replica's `CURRENT` file, which names the replica and its rows directory. All its
-    /// counters start at 1.
+    /// Returns the content of a new replica's `CURRENT` file, which names the replica and its rows directory.
+    /// `incarnation` counts the replicas that the partition's directory has held. All counters start at 1.
     fn initial_current_file(&self) -> CurrentFile {
         CurrentFile { replica_id: replica_id(self.config.member.node, 1), incarnation: 1, rows_dir_number: 1 }
     }

@@ -21,6 +21,7 @@ pub struct SurvivingDataDir {
     owner: offline::DirectoryOwner,
     cluster_id: u64,
     log: Arc<OfflineLogReader>,
+    /// `None` if the directory has no `LOCK` file.
     _lock: Option<File>,
 }
 

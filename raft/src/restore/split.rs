@@ -22,7 +22,7 @@ impl RestoreTarget {
         removed.and_then(|()| sync_dir(&state_dir)).map_err(write_error(&state_dir))
     }
 
-    /// Creates a partition without rows, and opens it for writing.
+    /// Creates a partition without rows, and opens it for writing, without a compaction filter.
     pub fn create_empty_partition(&self, partition: u32) -> Result<Store, Error> {
         // The group's file `CURRENT` selects the directory of its rows.
         let rows_dir = self.group_dir(partition).rows_dir(&self.initial_current_file());

@@ -1,4 +1,7 @@
 //! Rows of one Raft group: an ordered map from bytes to bytes in one RocksDB directory.
+//!
+//! `budget` has a store's part of the node's write buffers and open files. `group_dir` switches a group from one store
+//! to another through the file `CURRENT`. `in_memory` has reads that never wait for the disk.
 
 mod applied_state;
 mod batch;

@@ -97,7 +97,8 @@ impl Store {
     }
 }
 
-/// Divides a range into parts of about [`STEP_BYTES`]. `tables` has the first key and the size of each table, in order.
+/// Divides a range into parts of about [`BYTES_PER_COMPACTION`]. `tables` has the first key and the size of each table,
+/// in order.
 fn split_into_steps(range: &KeyRange, tables: &[(Vec<u8>, usize)]) -> Vec<KeyRange> {
     let mut steps = Vec::new();
     let mut from = range.start.clone();

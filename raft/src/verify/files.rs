@@ -1,4 +1,5 @@
 //! Checks the small files of a data directory, which name its cluster and node, and each partition's rows directory.
+//! Damage to either kind of file is [`Damage::Identity`].
 
 use std::fs;
 
@@ -31,7 +32,8 @@ impl Checker<'_> {
             Ok(owner) => self.summary.node_identity = Some((owner.cluster, owner.node, owner.partitions)),
             Err(reason) => self.report_damage(&dir.join("NODE"), reason, Damage::Identity),
         }
-        // `HEARD` lists the replicas from which this node has received a message.
+        // `HEARD` lists the replicas from which this node has received a message. The check returns the length of a
+        // partly written last line.
         match offline::check_heard_file(dir) {
             Ok(0) => {}
             Ok(torn) => {
@@ -64,7 +66,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Reports a path under `state` without which a node does not start.
+    /// Reports a missing path under `state` without which a node does not start. `groups` are the Raft groups that were
+    /// found in the log.
     pub(super) fn check_completeness(&mut self, groups: Option<&LogGroupSummaries>) {
         let Some((_, _, partitions)) = self.summary.node_identity else { return };
         let groups: Vec<u32> = groups.into_iter().flat_map(LogGroupSummaries::keys).copied().collect();

@@ -159,6 +159,7 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
+    /// Reports a finding. A finding without a [`Damage`] is harmless.
     fn report(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
         let path = path.strip_prefix(self.dir).unwrap_or(path).to_owned();
         (self.on_finding)(Finding { path, offset, description: what.into(), damage });

@@ -62,7 +62,8 @@ impl Timing {
     }
 }
 
-/// Builds openraft's configuration. Fails if openraft rejects the timeouts.
+/// Builds openraft's configuration. Fails if openraft rejects the timeouts. A node passes a `heartbeat_interval`
+/// slightly below `timing.heartbeat`, so that a heartbeat is already due when its periodic timer ticks.
 pub fn raft_config(cluster: &str, timing: &Timing, heartbeat_interval: Duration) -> Result<Config, ConfigError> {
     let ms = |d: Duration| u64::try_from(d.as_millis()).unwrap_or(u64::MAX);
     Config {

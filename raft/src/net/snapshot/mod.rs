@@ -145,6 +145,7 @@ pub(super) async fn send(
         Ok(Err(reason)) => return Err(SendError::parse_refusal(reason)),
         Err(_) => return Err(format!("no answer within {INSTALL_TIMEOUT:?}").into()),
     };
+    // The second argument is the bytes that the receiver has from an earlier attempt.
     transfer.record_accepted(total, total - missing_bytes(&files, &present_bytes), Instant::now());
     let sent = send_files(&out, &checkpoint.dir, &files, &present_bytes, bandwidth_limiter, transfer).await;
     drop(out);

@@ -270,7 +270,7 @@ pub(crate) fn check_peer_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Re
     Err(ChangeError::Refused(reason.to_owned()))
 }
 
-/// Repeats a request until the member can answer it.
+/// Repeats a request about partition 0 until the member can answer it.
 async fn ask_until_answered(node: &Arc<NodeInner>, member: &Member, action: Action) -> Result<AdminReply, Error> {
     let mut warned = false;
     loop {
@@ -309,7 +309,7 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     let deadline = Instant::now() + VOTERS_TIMEOUT;
     for member in layout.members.iter().filter(|member| voters.contains(&member.node)) {
         while Instant::now() < deadline {
-            // A member that is willing to lead has its replica running.
+            // A member that is willing to lead has its replica running. The value in `MayLead` is ignored.
             let ready = node.send_admin(member, group.partition, Action::MayLead(true), REQUEST_TIMEOUT).await;
             if ready.is_ok_and(|reply| reply.has_result(AdminResult::Ok)) {
                 break;
@@ -348,6 +348,7 @@ async fn initialize_with_learners(
     let first =
         AppendEntriesRequest { vote: Vote::new_committed(0, 0), prev_log_id: None, entries, leader_commit: None };
     if replica.raft.append_entries(first).await?.is_success() {
+        // `false`: without a pre-vote.
         replica.raft.trigger().elect(false).await?;
         tracing::info!(partition = replica.rows.partition, "bootstrapped a partition");
     }

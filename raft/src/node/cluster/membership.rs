@@ -128,7 +128,7 @@ pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member:
         Some(id) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
         Some(id) => id,
         None => {
-            // Override any announcement from an earlier membership of this node.
+            // Override any address that the new member announced during an earlier membership.
             node.record_announced_address(member.clone());
             add_learner(node, group, &member).await?
         }

@@ -1,7 +1,8 @@
 //! The members of the cluster and of its Raft groups: bootstrap (`founding`), additions, moves and removals.
 //!
-//! `old_copy` stops a node that runs on an older copy of its data directory. `stale` deletes replicas that are not
-//! members of their group.
+//! `addresses` handles changes of a member's address. `placement` tracks which nodes have the replicas of each
+//! partition. `old_copy` stops a node that runs on an older copy of its data directory. `stale` deletes replicas that
+//! are not members of their group.
 
 pub(crate) mod addresses;
 pub(crate) mod cluster_id;

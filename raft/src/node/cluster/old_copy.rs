@@ -67,6 +67,7 @@ impl CounterTask {
     /// Updates and returns the id of this directory in the map of counters, or `None` without a replica of partition 0.
     /// The id changes when the node joins a cluster. See `Counters` in `peer.proto`.
     fn refresh_directory_id(&self) -> Result<Option<u64>, Error> {
+        // The file `CURRENT` names the replica in a partition's directory.
         let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);
         let directory_id = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));
         self.node.counters.own_directory_id.store(directory_id.unwrap_or(0), Ordering::SeqCst);

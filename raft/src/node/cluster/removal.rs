@@ -58,6 +58,7 @@ impl NodeInner {
         match partition_zero.running_replica() {
             // Another machine may have replaced this one under the same node id.
             Ok(replica) => newest.get_node(&replica.id).is_none(),
+            // A membership lists the ids of replicas, although openraft calls them nodes.
             Err(_) => newest.nodes().all(|(id, _)| node_of_replica(*id) != self.id()),
         }
     }

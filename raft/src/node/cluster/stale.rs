@@ -44,6 +44,7 @@ fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member
     let hint = group.fresh_leader_hint()?;
     let replica_id = match group.health() {
         Health::Running => group.running_replica().ok()?.id,
+        // The partition's file `CURRENT` names the replica that its directory holds.
         Health::Halted(_) => node.group_dir(group.partition).read_current_file().ok()??.replica_id,
         Health::NoReplica | Health::Rebuilding | Health::Stopped => return None,
     };

@@ -157,7 +157,8 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
 impl<I: openraft_rt::Instant> LastMessage<I> {
     /// Allows a gap twice as long as the longest recent one, unless the leader's connection has closed.
     fn has_timed_out(&self, timing: &Timing, extra_wait: Duration, now: I) -> bool {
-        // openraft also waits for its own timeout, which is at least this plus one heartbeat.
+        // `election_min` is the shortest election timeout. openraft also waits for its own timeout, which is at least
+        // that long.
         let timeout_min = timing.election_min - timing.heartbeat;
         let longest_recent_gap =
             if self.disconnected { Duration::ZERO } else { self.longest_gap.max(self.previous_longest_gap) };

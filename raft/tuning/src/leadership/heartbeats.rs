@@ -72,6 +72,7 @@ pub fn should_pause_appends(
     write_latency: Duration,
 ) -> bool {
     let sending_period = timing.election_max * 2;
+    // The longest silence that a follower allows its leader, plus the longest election timeout.
     let pause = timing.leader_silence_max() + timing.election_max;
     // If all disks are slow, a follower's reply waits for up to two of its writes.
     let majority_overdue = since_quorum.checked_sub(sending_period + write_latency * 2);

@@ -1,7 +1,8 @@
 //! The rules of leadership that Bosingak adds to openraft.
 //!
 //! - A follower's [`LeaderContact`] decides when it may vote or start an election.
-//! - A leader's [`Lease`] is based on its [`FollowerAcks`], and makes reads linearizable.
+//! - A leader's [`Lease`] is based on its [`FollowerAcks`], and makes reads linearizable. It is unrelated to the leases
+//!   of executors.
 //! - A node's [`HeartbeatSchedule`] decides when its leaders send heartbeats.
 //! - [`await_reply_or_heartbeat_ack`] keeps a leader working when round trips are long.
 //! - [`should_pause_appends`] decides when a leader lets its followers elect another.
