@@ -4,7 +4,7 @@
 //! rows of a lane are therefore sorted by [`Position`], and a few [marks](crate::record::LaneMarks) divide them:
 //!
 //! ```text
-//!         forgotten           floor              released        watermark
+//!      retention floor        floor              released        watermark
 //! ────────────┼─────────────────┼───────────────────┼────────────────┼────────────▶ position
 //!  past their │ ended; runs are │ fired; some have  │ due, but held  │ not due yet
 //!  retention  │ still readable  │ completed in runs │ back           │
@@ -13,7 +13,7 @@
 //! - The watermark, which all lanes share, fires every row that it passes.
 //! - Only a paused or rate-limited lane has a **released** mark. It stops the firing before the watermark.
 //! - When the first rows have all ended, the leader raises the **floor**, and one range delete removes them.
-//! - When the retention of their runs has passed, the sweep deletes those, and moves the **forgotten** mark.
+//! - When the retention of their runs has passed, the sweep deletes those, and raises the **retention floor**.
 
 use crate::time::Timestamp;
 

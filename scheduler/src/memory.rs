@@ -37,6 +37,7 @@ impl MemoryStore {
                     self.rows.extract_if(from..to, |_, _| true).for_each(drop);
                 }
                 Write::DeleteRange { .. } => {}
+                // Adds to a counter.
                 Write::Add { key, delta } => {
                     let sum = self.rows.get(&key).map_or(0, |value| decode_counter(value)).wrapping_add(delta);
                     self.rows.insert(key, Bytes::from(encode_counter(sum)));

@@ -36,7 +36,8 @@ pub struct Proposal {
 
 impl Proposal {
     pub fn new(ticket: ProposalTicket, command: &Kind) -> Proposal {
-        // These commands end no trigger, so they must not cause floors to be raised again.
+        // These commands end no trigger, so they must not cause floors to be raised again. `Release` moves a lane's
+        // released mark, and `ClearCompleted` removes completed rows above its floor.
         let may_end_triggers =
             !matches!(command, Kind::RaiseFloor(_) | Kind::ClearCompleted(_) | Kind::Release(_) | Kind::SetShare(_));
         Proposal { ticket, may_end_triggers }

@@ -21,7 +21,7 @@
 //! 2. [`queue`] batches waiting commands, and decides when to propose the next entry.
 //! 3. [`rounds`] makes the partitions of a node propose together.
 //! 4. [`time_rules`] chooses the time of an entry, and guards against wrong clocks.
-//! 5. [`dues`] updates the timing wheel from applied entries, and finds the next due time.
+//! 5. [`due_times`] updates the timing wheel from applied entries, and finds the next due time.
 //! 6. [`driver`] passes applied entries and replies to the dispatcher.
 //! 7. [`rows`] gives the dispatcher read access to the store.
 

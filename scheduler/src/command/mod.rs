@@ -127,7 +127,8 @@ pub enum Kind {
     /// Deletes a topic and its settings. Since feature level 4.
     #[prost(message, tag = "24")]
     DeleteTopic(DeleteTopic),
-    /// Lets a parent fire once its children have ended. Since feature level 4.
+    /// Stops a parent from accepting more children, so that it fires once its children have ended. Since feature level
+    /// 4.
     #[prost(message, tag = "25")]
     CloseChildren(CloseChildren),
 }

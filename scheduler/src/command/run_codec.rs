@@ -83,6 +83,7 @@ pub fn encode<'a>(
             }
             None => run.token = Some(Token { epoch, term, counter: success.token_counter }),
         }
+        // Each of `executor_counts` is the number of consecutive successes of the executor at the same index.
         match run.executor_counts.last_mut() {
             Some(count) if previous.is_some_and(|previous| previous.executor == success.executor) => *count += 1,
             _ => {

@@ -46,7 +46,7 @@ pub struct TopicSettings {
     #[prost(message, optional, tag = "3")]
     pub retry: Option<RetryPolicy>,
     /// This partition's part of the rate limit when that is divided evenly, in thousandths of a trigger per second. 0
-    /// means unlimited. A stored [`Share`](super::Share) replaces the even shares.
+    /// means unlimited. A [`Share`](super::Share) that the leader of partition 0 has assigned replaces the even shares.
     #[prost(uint64, tag = "4")]
     pub rate_milli_per_second: u64,
     /// This partition's even share of the concurrency limit. 0 means unlimited.

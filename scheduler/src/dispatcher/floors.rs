@@ -28,9 +28,9 @@ const UNFINISHED_ROWS_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
 const CONSECUTIVE_ROWS_MIN: u32 = 64;
 
-/// `Config::floor_rows` is the most rows that one command removes. To remove a row, every replica reads it again, which
-/// slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of `floor_rows` has
-/// ended, or for [`Dispatcher::raise_floors`].
+/// `Config::rows_per_removal` is the most rows that one command removes. To remove a row, every replica reads it again,
+/// which slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of
+/// `rows_per_removal` has ended, or for [`Dispatcher::raise_floors`].
 const POSTPONE_FACTOR: u64 = 8;
 
 /// A proposed removal of rows from a lane.

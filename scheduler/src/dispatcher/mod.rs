@@ -386,6 +386,7 @@ impl Dispatcher {
                     self.floors.record_ended_rows(id);
                 }
                 Effect::Aborted { lane, position } => self.queue_lease_revocation(lane, position),
+                // This row was removed before it fired.
                 Effect::Removed { lane, position } => self.proposals.record_row_removal(lane, position.generation),
                 Effect::Inserted { .. }
                 | Effect::LaneChanged { .. }

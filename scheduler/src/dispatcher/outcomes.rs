@@ -195,6 +195,7 @@ impl Dispatcher {
 
     /// Ends or resumes the lease of a command that the log has decided.
     fn settle_lease(&mut self, now: Now, held: Option<(Generation, Token)>, command: &Kind, reply: &Reply) {
+        // `Decided` answers Complete, Retry, Fail and Abort. `Ended` answers the commands that cancel, drop or skip.
         let has_ended = matches!(reply, Reply::Decided(_) | Reply::Ended(_));
         // If the business command of a success was rejected, nothing changed, and the executor decides what to
         // do next.
@@ -311,8 +312,8 @@ impl Dispatcher {
                     lane.is_removing = false;
                 }
             }
-            // A `Release`, which advances the released mark of a rate-limited lane, may have been applied anyway.
-            // Repeat the same one, so that its rate tokens are taken only once.
+            // The move of a rate-limited lane's released mark may have been applied anyway. Repeat the same one, so
+            // that its rate tokens are taken only once.
             proposal @ (Proposal::Single { .. } | Proposal::Release { .. } | Proposal::Share { .. }) => {
                 self.proposals.repeat_at(after, proposal);
             }

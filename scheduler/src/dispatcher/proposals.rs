@@ -25,6 +25,7 @@ pub(super) struct PendingSuccess {
     /// Whether it was already counted as late at dispatch.
     pub is_late: bool,
     pub reply_to: Origin,
+    /// The number that the executor gave the outcome. The result echoes it.
     pub sequence: u64,
 }
 
@@ -138,7 +139,7 @@ impl Proposals {
                     let command = (**command).clone();
                     self.propose(command, proposal);
                 }
-                // These are rebuilt, not repeated.
+                // These are rebuilt, not retried.
                 Proposal::Run { .. } | Proposal::Removal { .. } => {}
             }
         }

@@ -199,6 +199,7 @@ impl RateLimiter {
                 continue;
             };
             let has_idle_member = topic.has_idle_member(sessions);
+            // The share is unusable while it is empty, or while the partition is about to give some of it away.
             let mut tokens_left = if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.fill(now, rate) };
             let mut releases = Vec::new();
             // Lanes take from the bucket by priority, first attempts before retries. So that retries cannot starve

@@ -90,6 +90,7 @@ impl TopicState {
             return Some((WaitCause::Concurrency, None));
         }
         let rate = self.partition_rate_milli()?;
+        // The partition has no share of the rate, or is about to give some of it away.
         if self.is_rate_share_unusable() {
             return Some((WaitCause::RateLimit, None));
         }

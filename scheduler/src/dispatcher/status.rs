@@ -1,4 +1,5 @@
-//! The dispatcher's status for operators: its sessions, its waiting rows, and why they wait.
+//! The dispatcher's status for operators: its sessions, its waiting rows, and why they wait. A *session* is one stream
+//! or poll of an executor, and a *row* is a trigger in a lane.
 
 use std::sync::Arc;
 
@@ -55,7 +56,7 @@ pub struct SessionStatus {
     pub subscribed: Vec<Arc<str>>,
     pub in_flight: u32,
     pub in_flight_max: u32,
-    /// The number of jobs that it can run at once, for each topic in `subscribed`.
+    /// The number of jobs that it can run at once, for each topic in `subscribed_topics`.
     pub handlers: Vec<u32>,
     /// Number of further deliveries that it allows.
     pub credit: u32,
@@ -169,6 +170,7 @@ impl TopicState {
             () if has_unreleased && even_rate_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
             () => None,
         };
+        // The members are the executors among which the topic's shards are divided.
         let delivery_wait = lane.has_backlog().then(|| match self.shards.members() {
             _ if self.info.settings.paused => WaitCause::Paused,
             [] => WaitCause::NoExecutor,
@@ -182,7 +184,7 @@ impl TopicState {
             namespace: self.info.namespace.clone(),
             topic: self.info.name.clone(),
             ready: lane.ready_count,
-            // Of a hot shard, only the first rows have been read.
+            // A *hot* shard has so many waiting rows that only its first ones have been read.
             may_have_unread: lane.may_have_unread || !lane.hot_shards.is_empty(),
             dispatched: lane.leased_positions.len(),
             oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),

@@ -77,8 +77,10 @@ impl Topics {
             return;
         };
         topic.became_due = true;
+        // The members are the executors among which the topic's shards are divided.
         let has_no_executor = topic.shards.members().is_empty();
         if let Some(lane) = topic.lane_mut(id) {
+            // Due rows may now exist that the dispatcher has not read, or that are after the lane's released mark.
             lane.may_have_unread = true;
             lane.may_have_unreleased = true;
             lane.waiting_count = None;
@@ -97,12 +99,14 @@ impl Topics {
         }
     }
 
-    /// Returns when a job that began at `started` reaches its topic's maximum run time, or `Uptime::MAX` without one.
+    /// Returns when, on the monotonic clock, a job that began at `started` reaches its topic's maximum run time.
+    /// Returns `Uptime::MAX` if the topic has none.
     pub fn max_run_deadline(&self, lane: LaneId, started: Uptime) -> Uptime {
         let max_run = self.get(&lane.topic()).and_then(|topic| topic.max_run_time());
         max_run.map_or(Uptime::MAX, |max_run| started.after(max_run))
     }
 
+    /// Returns the fields by which the command for an outcome identifies this lease's delivery.
     pub fn delivery_ref_for(&self, lease: &Lease) -> DeliveryRef {
         DeliveryRef {
             namespace: self.namespace_of(lease.lane).map(ToString::to_string).unwrap_or_default(),

@@ -446,7 +446,7 @@ pub struct Delivery {
 }
 
 impl Delivery {
-    /// Returns true only if there were earlier deliveries, and none had an effect. `progress` is that of its row.
+    /// Returns true only if there were earlier deliveries, and none had an effect. `history` is that of its row.
     ///
     /// The report of a retry must be from this term, because another leader may have delivered the retry since.
     pub fn has_no_earlier_effect(&self, progress: Option<&AttemptProgress>) -> bool {

@@ -4,8 +4,8 @@
 //! A request id has 16 bytes. A UUIDv7 contains its creation time, so it is rejected if it is too old to be recognised
 //! as a duplicate. Any other request id is remembered for the same window, counted from when it was applied.
 //!
-//! A Schedule that may replace a trigger, or a Transact, has **content**, whose hash, the **fingerprint**, is stored
-//! with its request id.
+//! A Schedule that may replace a trigger, or a Transact (an atomic change of several triggers), has **content**, whose
+//! hash, the **fingerprint**, is stored with its request id.
 
 use bytes::Bytes;
 
@@ -30,6 +30,7 @@ const REQUEST_ID_BYTES: usize = 16;
 /// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RequestKind {
+    /// A Schedule that may replace a trigger.
     Replace = 1,
     Cancel = 2,
     Reschedule = 3,
@@ -210,6 +211,7 @@ impl ApplyContext<'_, '_> {
         }
         let (receipt, trigger_existed) = match reply {
             Reply::Existed { receipt, .. } => (receipt, true),
+            // `Moved` is the reply to Reschedule, RunNow, Requeue and RetryNow.
             Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => (receipt, false),
             other => return Err(CommandError::Halt(format!("{other:?} is not a reply about one trigger"))),
         };

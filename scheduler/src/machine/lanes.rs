@@ -81,6 +81,7 @@ pub(super) fn clear_completed(
         let (last, _) = stretch[stretch.len() - 1];
         if is_completed && stretch.len() >= command.consecutive_rows_min as usize {
             partition.overlay.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
+            // The cache tracks how far due rows have been removed from each lane.
             partition.cache.record_removal(lane, last.next());
         }
     }

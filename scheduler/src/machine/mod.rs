@@ -261,6 +261,7 @@ impl<D: Domain> Machine<D> {
         self.meta.applied_index = index;
         self.meta.feature_level = old_meta.feature_level.max(entry_level);
         if now > old_meta.watermark() || old_meta.applied_index == 0 {
+            // A fire record maps a time to the entry that advanced the watermark to it.
             overlay.put(&keys::fire_record(now), encode_fire_record(index));
             self.cache.record_firing(FiringEntry { time: now, index });
         }
@@ -468,6 +469,7 @@ fn apply_command(
         Kind::SetNamespace(command) if context.partition.feature_level >= LEVEL_0_2 => {
             set_namespace(context.partition, command)
         }
+        // An operator dead-letters a trigger that is due in a paused topic.
         Kind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip(command)?;
@@ -521,6 +523,7 @@ fn notify_if_dead_lettered(
     reply: Reply,
 ) -> Result<Reply, CommandError> {
     let receipt = match &reply {
+        // In both replies, this command set the outcome: `Decided` answers Retry and Fail, and `Ended` the skips.
         Reply::Decided(receipt) | Reply::Ended(receipt) => receipt,
         _ => return Ok(reply),
     };

@@ -66,6 +66,7 @@ pub(super) fn prune_fire_records(
 
 /// Returns the time of the first fire record at or after `time`. A record for the current time always exists.
 fn first_fire_time_from(partition: &PartitionWriter<'_, '_>, time: Timestamp) -> Result<Timestamp, StoreError> {
+    // "fired" is the name of a fire record in the error for a damaged row.
     let read_time = |key: &[u8], _: &[u8]| keys::fire_record_time(key).ok_or_else(|| corrupt("fired"));
     Ok(first_row(partition.overlay, &keys::fire_record(time), &[keys::FIRE_RECORD + 1], read_time)?
         .unwrap_or(partition.now))

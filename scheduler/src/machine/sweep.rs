@@ -72,6 +72,7 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
     let mut expired_ids: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
     let end = keys::expiry(partition.now.next(), IdHash([0; 16]));
     try_scan(partition.overlay, &[keys::EXPIRY], &end, |key, value| {
+        // Errors call an expiry row "ended".
         let (visible_until, hash) = keys::expiry_fields(key).ok_or_else(|| corrupt("ended"))?;
         expired_ids.push((visible_until, hash, value.to_vec()));
         Ok(break_if(expired_ids.len() == max))
@@ -79,6 +80,7 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
     let is_finished = expired_ids.len() < max;
     for (visible_until, hash, history_key) in expired_ids {
         partition.overlay.delete(&keys::expiry(visible_until, hash));
+        // The expiry row may hold the key of a history row, by which lists find the ended trigger.
         if history_key.first() == Some(&keys::HISTORY) {
             partition.overlay.delete(&history_key);
         }
@@ -101,7 +103,8 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
             return Ok(false);
         }
         budget = budget.saturating_sub(2 * SEEK_COST);
-        // Once for each topic, at its first lane: flag the topic if it is empty, so that its number can be reused.
+        // Once for each topic, at its first lane: if topic numbers are scarce, flag an empty topic as idle (and from
+        // feature level 4 as deleted), so that its number can be reused. The call returns the number of its seeks.
         if lane.class() == Class::High {
             budget = budget.saturating_sub(update_idle_flag(partition, lane.topic())? * SEEK_COST);
         }
@@ -143,6 +146,7 @@ pub(super) fn first_due(
 /// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor. Then advances the lane's
 /// `forgotten` mark, before which every trigger is past its retention. Returns whether it finished within the budget.
 fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
+    // `Retry` is the class for retries of normal priority. Only first-attempt classes sort before it.
     assert!(lane.class() < Class::Retry, "{lane:?} is not a lane of first attempts");
     let marks = partition.topics.lane_marks(lane);
     // A run that spans the floor is kept whole.

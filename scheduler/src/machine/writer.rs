@@ -227,6 +227,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             self.cache.record_removal(lane, position.next());
         }
         let has_fired = lane.class() != Class::Blocked && self.topics.lane_marks(lane).has_fired(position, self.now);
+        // `Ended` means only that a fired row has left this position. Its trigger may go on in another lane.
         self.push_effect(if has_fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
     }
 

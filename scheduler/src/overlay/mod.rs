@@ -133,7 +133,7 @@ impl<'a> Overlay<'a> {
     }
 
     /// Reads several rows from the base in one batch, if the base supports that. Until the next call, reads of these
-    /// rows are served from memory. Use it only for keys that [`Read::get_many`] allows.
+    /// rows are served from memory. Use it only for keys that no range delete covers (see [`Read::get_many`]).
     pub fn prefetch(&mut self, keys: &[Vec<u8>]) -> Result<(), StoreError> {
         if keys.len() < 2 {
             return Ok(());

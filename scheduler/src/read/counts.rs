@@ -59,6 +59,7 @@ pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
     let from = keys::minute_counter(keys::minute_of(meta(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
+    // The next table's tag ends the scan.
     try_scan(store, &from, &[keys::MINUTE_COUNT + 1], |key, value| {
         let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt("count"))?;
         let count = u64::try_from(decode_counter(value)).unwrap_or(0);

@@ -100,10 +100,12 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), Store
         id: id.into(),
         shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
         attempt: progress.map_or(0, |progress| progress.failed_attempts) + 1,
+        // 0 means that the topic's limit applies.
         max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
         expired_leases: progress.map_or(0, |progress| progress.expired_leases),
         snoozes: progress.map_or(0, |progress| progress.snoozes),
         fired: progress.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
+        // The lateness beyond which the trigger is dead-lettered instead of delivered. 0 means no limit.
         skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,

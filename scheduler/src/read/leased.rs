@@ -62,6 +62,7 @@ fn locate(
     for (leased_index, (value, (_, generation))) in values.iter().zip(leased).enumerate() {
         let Some(value) = value else { continue };
         let record = IdRecord::decode(value)?;
+        // `Live` means that the row is in a first-attempt lane. It may still have been completed in a run.
         if matches!(record.stage, Stage::Live | Stage::Retry) && record.position.generation == *generation {
             locations.push((record.lane, record.position, leased_index));
         }

@@ -75,6 +75,8 @@ fn waits_for(
     let Some(value) = store.get(&keys::id(IdHash::of(namespace, &dependent.id)))? else { return Ok(false) };
     let (Stage::Blocked, lane, position) = IdRecord::decode_location(&value)? else { return Ok(false) };
     let links = decode_links(&read_encoded_row(store, lane, position)?)?;
+    // The first generation stays the same until a trigger ends, so it tells the dependent from a later trigger with the
+    // same id.
     Ok(links.is_some_and(|links| {
         links.first_generation == dependent.first_generation && links.awaited_dependency_index(dependency_id).is_some()
     }))

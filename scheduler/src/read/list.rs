@@ -25,7 +25,7 @@ pub struct ListQuery {
     pub topic: Option<String>,
     /// An empty list matches every state. `Fired` also matches `Retrying`.
     pub states: Vec<Outcome>,
-    /// Inclusive. The range is compared with the requested due time, if the view has one.
+    /// Inclusive. If a trigger was scheduled for the past or delayed by links, its requested due time is compared.
     pub due_from: Option<Timestamp>,
     /// Exclusive.
     pub due_to: Option<Timestamp>,

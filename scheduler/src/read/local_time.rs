@@ -47,6 +47,7 @@ pub fn local_time_triggers(
             };
             let from = keys::trigger(lane, start_after.next());
             try_scan(store, &from, &keys::lane_end(keys::TRIGGER, lane), |key, value| {
+                // The argument of `corrupt` names the kind of row.
                 let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
                 let (id, trigger) = decode_trigger(&Bytes::copy_from_slice(value))?;
                 let resolved_due = trigger.requested_due(position.due).unwrap_or(position.due);

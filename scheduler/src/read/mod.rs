@@ -3,6 +3,10 @@
 //!
 //! Everything is evaluated in replicated time, at the store's watermark. A trigger past its retention is invisible,
 //! whether or not its rows have been swept or compacted.
+//!
+//! `view` reads one trigger. `list` and `by_time` return pages, and `total` counts the matches of a filter. `waits`
+//! finds the triggers that have been blocked the longest, and `leased` those that executors report to hold. `sparse`
+//! reads many small key ranges.
 
 mod by_time;
 mod campaigns;

@@ -305,6 +305,7 @@ impl<'a> LaneScan<'a> {
             &keys::first_run_key_for(self.lane, self.from),
             &keys::first_run_key_for(self.lane, to),
             |key, value| {
+                // These are the log indexes of the entries that scheduled the run's triggers, and that completed them.
                 let (due, scheduling_index, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
                 if count >= self.chunk_size && last_due_and_entry != Some((due, scheduling_index)) {
                     end = last_due_and_entry;

@@ -26,8 +26,8 @@ pub struct Total {
     pub is_lower_bound: bool,
 }
 
-/// Counts the triggers that match, by reading about `rows_max` rows at most. `not_due` returns the number of a lane's
-/// triggers that are due after the store's watermark, as the wheel counts them.
+/// Counts the triggers that match, by reading about `rows_max` rows at most. `not_due_count_of` returns the number of a
+/// lane's triggers that are due after the store's watermark, as the wheel counts them.
 pub fn count_matches(
     store: &dyn Read,
     query: &ListQuery,
@@ -49,6 +49,8 @@ pub fn count_matches(
     let mut scans = Vec::new();
     let mut counter_lanes = BTreeSet::new();
     for mut scan in LaneScan::of_matching_lanes(store, &topics, query)? {
+        // A scan skips the lane's unfinished triggers if its `unfinished_count` is 0. The branches below set it to 0
+        // when they count those triggers in another way.
         let mut remaining_scan = scan;
         if scan.unfinished_count > 0 && !needs_rows && !has_range {
             // The filter is only on states, so the lane's counter and the wheel give the count of unfinished triggers.

@@ -118,6 +118,7 @@ impl IdRecord {
     }
 
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
+        // "id" names the kind of row in errors.
         let mut fields = FieldReader::new("id", value)?;
         let (stage, lane, position) = Self::read_location(&mut fields)?;
         Ok(IdRecord {

@@ -99,7 +99,7 @@ pub struct Dependency {
     /// The stored number of its [`Outcome`]. 0 while the dependent waits for it.
     #[prost(uint32, tag = "2")]
     pub outcome_number: u32,
-    /// Copied from the history row of the dependency, so it may be encrypted.
+    /// Copied from the row that records the dependency's end, so it may be encrypted.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
     /// The output was left out, because it would exceed the dependent's size limit.
@@ -147,6 +147,7 @@ pub struct Parent {
     pub id: String,
     #[prost(uint64, tag = "3")]
     pub first_generation: u64,
+    /// If true, a child that is a dead letter counts as pending until it is dropped.
     #[prost(bool, tag = "4")]
     pub wait_for_dead_letters: bool,
     #[prost(message, required, tag = "5")]

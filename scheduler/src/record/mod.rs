@@ -1,7 +1,11 @@
 //! The formats of stored values. Each starts with a format byte, which determines the rest.
 //!
 //! Records that are scanned in large numbers start with a few fixed fields, which can be read without decoding the
-//! rest.
+//! rest. `trigger_ref` reads a trigger's row without copying it.
+//!
+//! `meta` has the partition's metadata, `former_leases` the lease durations that a topic had before they were
+//! shortened, and `error_group` reduces similar errors to one text. A *history row* remains of a trigger that ended
+//! outside a run. A [`RunGroup`] has the triggers of a run that one entry fired.
 
 pub mod campaign;
 mod error_group;

@@ -34,6 +34,7 @@ impl Namespace {
         is_newer
     }
 
+    /// Encodes the settings as the value of their row.
     pub fn to_value(&self) -> Vec<u8> {
         encode_message(self)
     }

@@ -42,7 +42,7 @@ pub struct StoredReceipt {
     pub token: Option<Token>,
 }
 
-/// Outcomes by their stored numbers, which must never change.
+/// Outcomes by their stored numbers, which must never change. `Aborted` means stopped after it fired.
 const OUTCOMES: [Outcome; 7] = [
     Outcome::Scheduled,
     Outcome::Fired,

@@ -1,7 +1,7 @@
 //! Decides which rows a compaction may drop.
 //!
 //! A trigger's *id row* maps its id to its lane and position. Apply never deletes the id row of a trigger that was
-//! completed in a run (one row for many successes). Once its position is before the lane's `forgotten` mark, its
+//! completed in a run (one row for many successes). Once its position is before the lane's `retention_floor`, its
 //! retention has passed: readers treat the row as absent, and a compaction may drop it. The compaction must use the
 //! marks of the last *completed flush*: a crash returns the replica to that state, so the row must already be invisible
 //! there.
@@ -14,7 +14,7 @@ use crate::store::{Read, StoreError, scan_table};
 
 use super::{IdRecord, LaneMarks, Stage, corrupt};
 
-/// The `forgotten` marks of a store.
+/// The `retention_floor` of each lane in a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RetentionMarks {
     forgotten: BTreeMap<LaneId, Position>,

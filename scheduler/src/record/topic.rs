@@ -98,8 +98,10 @@ pub fn default_topic_settings() -> TopicSettings {
             initial_backoff_ms: 1_000,
             max_backoff_ms: 60_000,
             multiplier_percent: 200,
+            // 20 % jitter.
             jitter_percent_plus_one: 21,
         }),
+        // The zeros mean that there is no limit on the rate or the concurrency.
         rate_milli_per_second: 0,
         concurrency_per_partition: 0,
         retention_ms: 7 * 86_400_000,
@@ -222,6 +224,7 @@ pub(crate) fn decode_deleted_version(value: &[u8]) -> Result<u64, StoreError> {
 
 pub(crate) fn decode_topic_number(value: &[u8]) -> Result<TopicId, StoreError> {
     let number = FieldReader::new("topic name", value)?.u32()?;
+    // A topic's number has at most 28 bits.
     if number >= 1 << 28 {
         return Err(corrupt("topic name"));
     }

@@ -71,8 +71,8 @@ struct OnlyLinks {
     links: Option<Box<TriggerLinks>>,
 }
 
-/// The content of a history row, which remains after a trigger has ended individually, and not in a run. As in a
-/// trigger's row, the id precedes it. Since feature level 4.
+/// The details that remain after a trigger has ended individually, and not in a run. Errors call this a "history" row.
+/// As in a trigger's row, the id precedes the details. Since feature level 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct History {
     /// The output of a completed trigger. It may be encrypted.

@@ -17,6 +17,7 @@ pub(crate) struct TriggerRef<'a> {
     pub retry: Option<RetryPolicy>,
     /// The lateness above which the trigger is dead-lettered instead of delivered.
     pub skip_when_later_ms: u64,
+    /// The state of its earlier attempts; `None` before the first retry or failure.
     pub progress: Option<Box<AttemptProgress>>,
     pub has_links: bool,
     pub has_concurrency_key: bool,
@@ -45,6 +46,7 @@ impl<'a> TriggerRef<'a> {
                         std::iter::from_fn(|| next_field(&mut links)).any(|(tag, _)| tag == 9);
                 }
                 (14, FieldValue::Number(number)) => trigger.blocked_ms = number,
+                // Skips the fields that the dispatcher does not need.
                 (2 | 6, FieldValue::Bytes(_)) | (7..=9 | 12, FieldValue::Number(_)) | (15.., _) => {}
                 _ => return None,
             }

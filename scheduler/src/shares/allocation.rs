@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 
 use crate::time::Uptime;
 
-/// One partition's claim to a limit.
+/// One partition's demand for a limit, and the part that it has. A *unit* is an amount of 1.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Claim {
     /// The amount that it may use for new deliveries.

@@ -16,6 +16,7 @@ use super::{FIRST_CHILD, Split};
 /// A child's unfinished triggers of one campaign.
 #[derive(Clone, Copy, Default)]
 struct CampaignPart {
+    /// The number of triggers that have not ended, fired or not, excluding dead letters.
     waiting: u64,
     dead: u64,
     last_due: Timestamp,

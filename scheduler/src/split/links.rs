@@ -2,7 +2,7 @@
 //! and follow-ups. Linked triggers share one hash slot, so each row goes with any one of the triggers that it names.
 //!
 //! `self.parent` is the partition that is split, and a `child` is one of the new partitions. Only the row type
-//! [`Parent`] and its table `CHILDREN` are about parent and child triggers.
+//! [`Parent`] and its table `PARENT_ROW` are about parent and child triggers.
 
 use prost::Message;
 

@@ -113,7 +113,7 @@ enum TableRule {
     Triggers,
     /// Each run is cut into one run for each child, by the slots of its triggers.
     Runs,
-    /// By the slot of the ended trigger.
+    /// By the slot of the ended trigger, which lists find through this row.
     History,
     /// With the history row that it refers to.
     Expiries,
@@ -139,7 +139,8 @@ enum TableRule {
 
 fn rule_for_table(tag: u8) -> Option<TableRule> {
     Some(match tag {
-        // Marks, fire records and releases describe ranges of positions, so they hold for any subset of the triggers.
+        // Lane marks, fire records (when the watermark advanced) and releases (when a released mark advanced) describe
+        // ranges of positions, so they hold for any subset of the triggers.
         keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRE_RECORD | keys::RELEASE | keys::NAMESPACE => {
             TableRule::CopiedToAll
         }
@@ -179,6 +180,7 @@ impl Split<'_> {
         tag: u8,
         mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
+        // The highest tag has no successor, so a long key of 0xff bytes ends its range.
         let end = tag.checked_add(1).map_or_else(|| vec![u8::MAX; 64], |next| vec![next]);
         try_scan(self.parent, &[tag], &end, |key, value| {
             visit(self, key, value).map_err(|error| StoreError(format!("row {key:02x?}: {}", error.0)))?;

@@ -137,6 +137,7 @@ impl TriggerDivider {
         group: &RunGroup,
     ) -> Result<Vec<(usize, RunGroup)>, StoreError> {
         let floor = self.topic(lane)?.lane_marks[lane.class() as usize].floor;
+        // The executors' names are run-length encoded.
         let executor_runs = group.executors.iter().zip(&group.executor_counts);
         let mut executors = executor_runs.flat_map(|(name, &count)| std::iter::repeat_n(name, count as usize));
         let RunGroup { fired_time, fired_index, epoch, term, .. } = *group;

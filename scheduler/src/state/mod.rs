@@ -1,4 +1,8 @@
-//! The state that is derived from rows: that of a trigger, and the data that apply keeps in memory.
+//! The state that is derived from rows.
+//!
+//! - `trigger_state`: the state of one trigger, from its rows and the watermark.
+//! - `topics`: an in-memory copy of the topics and their lane marks.
+//! - `cache`: in-memory summaries that save apply from reading the store, such as which ids are unused.
 
 pub(crate) mod cache;
 pub(crate) mod topics;

@@ -68,6 +68,7 @@ pub(crate) fn state_of(
     record: &IdRecord,
 ) -> Result<Option<TriggerState>, StoreError> {
     match record.stage {
+        // `Live` means that it is in a first-attempt lane. It may have completed in a run.
         Stage::Live => first_attempt_state(store, partition, record.lane, record.position),
         Stage::Blocked => Ok(Some(TriggerState::Scheduled)),
         Stage::Retry => Ok(Some(TriggerState::Retrying)),
@@ -85,7 +86,7 @@ fn first_attempt_state(
     if !partition.lane_marks.has_fired(position, partition.watermark) {
         return Ok(Some(TriggerState::Scheduled));
     }
-    // Everything before the `forgotten` mark is past its retention.
+    // Everything before the retention floor is past its retention.
     if position < partition.lane_marks.forgotten {
         return Ok(None);
     }
@@ -110,6 +111,7 @@ fn first_attempt_state(
 pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Result<Option<(u64, Run)>, StoreError> {
     let index = position.generation.log_index();
     let mut matching_run = None;
+    // The key ends with the index of the completing entry, which is unknown, so all of them are scanned.
     let from = keys::run(lane, position.due, index, 0);
     let to = keys::run(lane, position.due, index + 1, 0);
     try_scan(store, &from, &to, |key, value| {

@@ -19,6 +19,8 @@ pub const FIRES_EARLY: &str = "a trigger may fire on this replica before its lin
 pub const LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes the row that has this key. `topics` is indexed by topic number, with `None` for an unreadable topic.
+///
+/// The first byte of a key is the tag of its table. The lengths below are those of well-formed keys, with the tag.
 pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
     let lane_and_position = || match (keys::lane_of(key), keys::position_of(key)) {
         (Some(lane), Some(position)) => format!(" of {}, {}", self::lane(lane, topics), self::position(position)),
@@ -77,6 +79,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::CONCURRENCY_QUEUE) => format!("place {} in the queue of a concurrency key", hex(&key[1..])),
         Some(&keys::FOLLOW_UP) => format!("follow-up 0x{}", hex(&key[1..])),
         Some(&keys::CAMPAIGN) => format!("counts of {}", campaign(key)),
+        // The campaign's own key follows the tag and a timestamp of 8 bytes.
         Some(&keys::CAMPAIGN_EXPIRY) => format!("expiry of {}", campaign(key.get(9..).unwrap_or_default())),
         Some(&keys::IN_CAMPAIGNS_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers in campaigns of {}", topic(number, topics)),
@@ -87,7 +90,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
     }
 }
 
-/// Returns the number in a topic's key.
+/// Returns the number in a topic's key. A valid number has at most 28 bits, so that it fits into a lane's id.
 pub fn parse_topic_number(key: &[u8]) -> Option<u32> {
     let number = u32::from_be_bytes(key.get(1..)?.try_into().ok()?);
     (number < 1 << 28).then_some(number)

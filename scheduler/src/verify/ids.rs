@@ -17,7 +17,8 @@ enum IdTarget {
     TriggerRow,
     /// An item of a run, whose trigger row is deleted.
     RunItem,
-    /// The expiry and history rows of an ended trigger.
+    /// The two rows of a trigger that ended outside a run: lists find it by its history row, and the sweep by its
+    /// expiry row.
     History,
     /// Nothing, because the trigger is past its retention.
     Nothing,
@@ -60,8 +61,8 @@ impl Verifier<'_> {
         match record.stage {
             Stage::Retry | Stage::Dead | Stage::Blocked => IdTarget::TriggerRow,
             Stage::Ended => IdTarget::History,
-            // A completion in a run does not rewrite the id row, so its stage stays `Live`. Everything before the
-            // `forgotten` mark is past its retention.
+            // `Live` means that the trigger is in a lane of first attempts. A completion in a run does not rewrite the
+            // id row, so its stage stays `Live`. Everything before `retention_floor` is past its retention.
             Stage::Live if record.position >= marks.floor => IdTarget::TriggerRow,
             Stage::Live if record.position >= marks.forgotten => IdTarget::RunItem,
             Stage::Live => IdTarget::Nothing,

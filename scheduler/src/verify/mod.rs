@@ -157,6 +157,7 @@ struct Verifier<'a> {
     topics: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, LaneTally>,
     referenced_by_ids: ReferenceCounts,
+    /// The data about links that one scan collects for a later one.
     link_facts: links::LinkFacts,
     unfinished_by_campaign: campaigns::UnfinishedByCampaign,
 }
@@ -262,6 +263,7 @@ impl Verifier<'_> {
         Ok(())
     }
 
+    /// Checks the rows that record when an entry erased personal data.
     fn check_erasures(&mut self) -> Result<(), StoreError> {
         self.for_each_row(keys::ERASURE, |verifier, key, value| {
             if let Err(error) = decode_erasure_time(value) {
@@ -274,6 +276,7 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
+        // `IN_CAMPAIGNS_COUNT` is the highest tag of the scheduler's tables.
         let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]

@@ -85,7 +85,8 @@ impl Verifier<'_> {
             );
             self.report(key, message, describe::REPLICA_DIVERGES);
         }
-        // Everything before a lane's `forgotten` mark is past its retention.
+        // Everything before a lane's `retention_floor`, which the message calls the forgotten mark, is past its
+        // retention.
         let forgotten = self.lane_marks(lane).forgotten;
         if (Position { due, generation: Generation::new(scheduling_index, 0) }) < forgotten {
             let message = format!(
@@ -111,7 +112,8 @@ impl Verifier<'_> {
     }
 
     /// Returns whether the id of a run's item was restarted: it was scheduled again within its retention, and so no
-    /// longer refers to that item. A history row at the item's position marks this.
+    /// longer refers to that item. A row at the item's position, in the index of individually ended triggers, marks
+    /// this.
     pub(super) fn is_restarted(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
         Ok(self.meta.feature_level >= LEVEL_0_3 && self.store.get(&keys::history(lane, position))?.is_some())
     }

@@ -51,7 +51,8 @@ impl Verifier<'_> {
                     describe::REPLICA_HALTS,
                 );
             }
-            // The gap was reported. Later topics are still checked under their own numbers.
+            // The gap was reported. Later topics are still checked under their own numbers, so `None` stands for a
+            // missing or unreadable topic.
             verifier.topics.resize_with((number as usize).max(verifier.topics.len()), || None);
             match Topic::decode(TopicId(number), value) {
                 Ok(topic) => verifier.topics.push(Some(topic)),

@@ -38,6 +38,7 @@ impl RunCache {
             store.scan(&from, &to, &mut |_, value| {
                 // The scan of runs reports unreadable runs.
                 if let Ok(Run { visible_until, groups, .. }) = Run::decode(value) {
+                    // A run has one group for each log entry that fired some of its triggers.
                     for (place, id) in groups.into_iter().flat_map(|group| group.places.into_iter().zip(group.ids)) {
                         self.items.insert(place, (visible_until, id));
                     }
@@ -91,6 +92,7 @@ impl Verifier<'_> {
         runs: &mut RunCache,
     ) -> Result<(), StoreError> {
         if position.generation.log_index() > self.meta.applied_index {
+            // The last argument describes the consequence of the damage.
             self.report(
                 key,
                 format!("was created after the last applied entry, {}", self.meta.applied_index),

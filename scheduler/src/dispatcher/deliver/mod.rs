@@ -14,7 +14,8 @@ use crate::lane::TopicId;
 use crate::store::StoreError;
 use crate::time::{Now, Uptime};
 
-/// The state that delivery keeps from one poll to the next.
+/// The state that delivery keeps from one poll to the next. Here a *poll* is a call of [`Dispatcher::poll`], not an
+/// executor's request.
 #[derive(Debug, Default)]
 pub(super) struct DeliveryState {
     namespace_turn: RoundRobin,
@@ -97,9 +98,11 @@ impl Dispatcher {
     ) -> Result<bool, StoreError> {
         self.delivery.wake_at = None;
         self.delivery.waits_for_grace = false;
+        // Rows with a concurrency key have their own grace period, during which they are deferred.
         if self.concurrency_key_grace_end.take_if(|end| *end <= now.uptime).is_some() {
             self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
         }
+        // Stop while too many reported outcomes still wait for the log.
         if self.proposals.undecided_outcomes() >= self.config.undecided_max {
             self.topics.record_wait_on_all_lanes(WaitCause::Undecided);
             return Ok(false);
@@ -120,6 +123,7 @@ impl Dispatcher {
         Ok(rows_left == 0)
     }
 
+    /// Dispatches up to `max` rows of a namespace, and returns their number.
     fn deliver_namespace(
         &mut self,
         now: Now,

@@ -225,7 +225,7 @@ impl Dispatcher {
         let lane = &topic.lanes[lane_index];
         let delivery_time = now.time.max(self.watermark);
         let overdue = delivery_time.since(row.position.due);
-        // A row that was snoozed or taken back keeps its attempt number.
+        // A row that was snoozed, or taken back from its executor, keeps its attempt number.
         let is_first_attempt = row.attempt == 1 && !lane.id.class().is_retry();
         let is_late = is_first_attempt && self.lateness.is_late(overdue);
         let was_already_late = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
@@ -351,6 +351,7 @@ impl Dispatcher {
         }
         if taken < limits.rows_max {
             let VisitProgress { free_credits, stalled_sessions: stalled, .. } = progress;
+            // Wake up when the next executor has been without credit for so long that its work may move.
             self.delivery.wake_at = earlier(
                 self.delivery.wake_at,
                 topic.track_overloaded_members(free_credits, now, self.config.stall_timeout),

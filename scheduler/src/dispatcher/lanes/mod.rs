@@ -61,7 +61,7 @@ pub(super) struct LaneState {
     queues: Vec<VecDeque<Row>>,
     pub ready_count: usize,
     pub ready_bytes: usize,
-    /// Shards of which only the first rows are ready.
+    /// Shards with so many waiting rows that they would fill the look-ahead. Only their first rows are ready.
     pub hot_shards: BTreeMap<u16, HotShard>,
     /// Rows with a concurrency key are deferred if they fired before this log index, because an earlier leader may have
     /// delivered them. 0 after the grace period, in which executors report such deliveries.

@@ -95,6 +95,7 @@ impl Dispatcher {
     /// Keeps a row that has fired from being dispatched.
     pub(super) fn exclude_row_from_dispatch(&mut self, id: LaneId, position: Position) {
         if let Some(lane) = self.topics.lane_mut(id) {
+            // `remove_ready` returns the bytes that it frees.
             self.ready_bytes -= lane.remove_ready(position);
             lane.mark_leased(position);
         }
@@ -112,7 +113,8 @@ impl Dispatcher {
                 continue;
             }
             let session = held.map(|held| held.session);
-            // An executor whose stream has ended may have crashed, whatever the run time is.
+            // An executor whose stream has ended may have crashed, whatever the run time is. One that fetched the work
+            // with a single call (a poll) has no stream, and counts as present.
             let is_executor_present = |held: &Lease| held.is_poll || self.sessions.get(held.session).is_some();
             let overran = held.is_some_and(|held| {
                 is_executor_present(held) && self.topics.max_run_deadline(held.lane, held.started_at) <= now.uptime

@@ -67,6 +67,7 @@ impl Dispatcher {
             ..Retry::default()
         };
         self.queue_lease_revocation(lease.lane, lease.position);
+        // From here on, the delivery no longer counts against the limits of its executor and topic.
         self.mark_outcome_known(now, generation);
         // `None`: no caller waits for the result.
         self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);

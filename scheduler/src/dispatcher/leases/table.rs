@@ -21,6 +21,7 @@ pub struct Lease {
     pub position: Position,
     pub shard: u16,
     pub id: Arc<str>,
+    /// The log entry that fired the trigger.
     pub fired: FiringEntry,
     pub attempt: u32,
     pub token: Token,
@@ -138,7 +139,7 @@ impl Leases {
         self.by_generation.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
     }
 
-    /// Returns the delivery that a lease names, if it is still in flight.
+    /// Returns the stored lease for `lease`, which is an executor's reference to it, if it is still in flight.
     pub(in crate::dispatcher) fn find_in_flight(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
         let held = self.get(lease.generation)?;
         let is_same = held.token == lease.token && held.id == lease.id;

@@ -62,6 +62,7 @@ impl Dispatcher {
         };
         self.remove_lease(now, generation);
         if let Some(lane) = self.topics.lane_mut(lane_id) {
+            // `put_back_row` drops the lane's ready rows: those that are in memory and wait for an executor.
             self.ready_bytes -= lane.ready_bytes;
             let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
             lane.put_back_row(position, effect, Timestamp::from_millis(delivered_ms));

@@ -302,6 +302,7 @@ impl Dispatcher {
         let Some(topic) = self.topics.get_mut(&id) else {
             return;
         };
+        // The topic's *members* are the sessions that can own its shards.
         let members =
             self.sessions.iter().filter(|(_, session)| session.can_own_shards() && session.topics.contains(&id));
         topic.shards.redistribute(members.map(|(&session, state)| (session, &*state.executor)));

@@ -24,13 +24,13 @@ pub struct Session {
     pub accepts_offers: bool,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
     pub handlers: u32,
-    /// See [`crate::dispatcher::Hello::instance`].
+    /// 0 if the executor gives none.
     pub instance: u64,
     /// Number of further deliveries that the executor allows.
     pub credit: u32,
     pub in_flight: u32,
     pub in_flight_max: u32,
-    /// Bytes of deliveries that the executor still accepts.
+    /// Bytes of deliveries that the executor still accepts. `usize::MAX` means no limit.
     pub bytes_left: usize,
     /// Whether the executor only finishes its work in flight, and gets no new deliveries.
     pub draining: bool,

@@ -178,7 +178,8 @@ impl TopicState {
         self.resize_buckets(now);
     }
 
-    /// Notes which kinds of executor ask for the topic's work.
+    /// Notes which kinds of executor ask for the topic's work. The members of `shards` are the streams and polls that
+    /// receive it.
     fn record_executors(&mut self, now: Uptime, sessions: &Sessions) {
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         let members = self.shards.members();
@@ -339,7 +340,7 @@ impl ShareTracker {
         self.topic_ids.remove(&id);
     }
 
-    /// Records that an executor has listed all its leases in a hello.
+    /// Records that an executor has listed all its leases in a hello, the first message of its stream.
     pub fn record_hello(&self, topics: &mut Topics, namespace: &str, executor: &str) {
         for id in &self.topic_ids {
             if let Some(TopicState { info, limit_share: Some(limit_share), .. }) = topics.get_mut(id)
@@ -398,6 +399,7 @@ impl ShareTracker {
             let units_to_return = topic.rate_share().map_or(0, |part| part.reserved.saturating_sub(part.granted));
             let returnable_at =
                 (units_to_return > 0).then(|| topic.rate_tokens_at(units_to_return)).filter(|at| *at > now);
+            // `update_demand` returns when the report must be updated again.
             self.next_change =
                 [topic.update_demand(now, waiting), expiry, returnable_at].into_iter().fold(self.next_change, earlier);
             if is_changed {

@@ -39,6 +39,7 @@ impl UnknownLeases {
         let absent_executors = share.executors.iter().cloned().collect();
         let has_unlisted = share.has_unlisted_executors;
         let mut unknown_leases = UnknownLeases {
+            // After a decrease of the share, `reserved` still includes the slots that may be in use.
             count: share.concurrency.reserved,
             expires_at: until,
             absent_executors,

@@ -68,7 +68,8 @@ impl FollowUpQueue {
     /// Queues moves, which run after the entry's commands.
     pub(super) fn push(&mut self, namespace: &str, moves: FollowUpMoves) {
         let follow_up = FollowUp { namespace: namespace.to_owned(), moves: Some(moves) };
-        // Consecutive triggers of a batch or a run often have the same key, and one follow-up serves them all.
+        // Consecutive triggers of a batch or a run often have the same concurrency key, and one follow-up serves them
+        // all.
         if self.pending.back() != Some(&follow_up) {
             self.pending.push_back(follow_up);
         }
@@ -90,6 +91,7 @@ impl FollowUpQueue {
 
     /// Takes the next follow-up. Those that earlier entries have stored come first.
     fn pop(&mut self, overlay: &mut Overlay<'_>, meta: &mut Meta) -> Result<Option<FollowUp>, StoreError> {
+        // `meta` has the range of the stored follow-ups' sequence numbers, which is `0..0` if there are none.
         if meta.follow_ups_end == 0 {
             return Ok(self.pending.pop_front());
         }

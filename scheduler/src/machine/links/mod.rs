@@ -237,7 +237,8 @@ impl Linker<'_, '_, '_> {
         self.detach(&namespace_of(self.partition, record.lane)?, *links, record.stage, result)
     }
 
-    /// Like [`record_end`](Self::record_end), for a success in a run.
+    /// Like [`record_end`](Self::record_end), for a success in a run. Such a trigger is in a first-attempt lane, which
+    /// is the stage `Live`.
     pub(super) fn record_end_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, lane.topic(), -1);
         let result = Dependency::ended(id.to_owned(), Outcome::Completed, Bytes::new());

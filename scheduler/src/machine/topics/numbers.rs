@@ -41,6 +41,7 @@ pub(crate) fn find_or_create_topic(
     } else {
         find_legacy_number(partition, namespace, limits)?
     };
+    // `len` includes deleted topics, so it is also the next unused number.
     let next_unused = partition.topics.len() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
     let namespace_paused = has_level_2_rules && read::paused_namespace(partition.overlay, namespace, name)?.is_some();

@@ -156,7 +156,8 @@ pub(crate) fn hold_back_lane_if_needed(
     Ok(())
 }
 
-/// Writes a changed topic, and starts or stops holding back its lanes at `position`.
+/// Writes a changed topic, and starts or stops holding back its lanes at `position`. With the writer's
+/// `current_position`, that is just after every trigger that has been due so far.
 pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
     let Some(topic) = partition.topics.topic(id) else { return };
     let is_held_back = topic.is_paused_or_rate_limited();

@@ -64,6 +64,7 @@ impl ApplyContext<'_, '_> {
         if outcome == Outcome::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }
+        // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
         self.end_individually(lookup.hash, &id, record, first_lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Decided(receipt))

@@ -29,6 +29,7 @@ impl ApplyContext<'_, '_> {
         // Store the request id, so that a duplicate request gets the same receipt.
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
         let first_attempt_lane = lane_when_unblocked(self.partition, &record)?;
+        // The trigger ends by itself, not as part of a run. It leaves a history row, by which lists still find it.
         self.end_individually(lookup.hash, &id, record, first_attempt_lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))

@@ -25,7 +25,8 @@ struct DeadLetter {
 }
 
 impl ApplyContext<'_, '_> {
-    /// Requeues a dead letter as a new generation that is due now, with its attempt count reset.
+    /// Requeues a dead letter as a new generation that is due now, with its attempt count reset. As for any change of a
+    /// due time, the reply is `Moved`.
     pub(crate) fn requeue(&mut self, command: Requeue) -> Result<Reply, CommandError> {
         let Requeue { namespace, id, expected_generation, request_id } = command;
         let letter = match self.find_trigger_or_replay(
@@ -88,6 +89,7 @@ impl ApplyContext<'_, '_> {
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
+        // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
         self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))

@@ -127,6 +127,7 @@ impl ApplyContext<'_, '_> {
         let position = Position { due: due.time, generation: self.partition.generation() };
         let other_fields = Trigger {
             retry: schedule.retry,
+            // This is 0 unless the requested time was in the past.
             requested_due_plus_one: due.requested_due_plus_one,
             created_ms: self.partition.now.as_millis(),
             traceparent: if self.partition.feature_level >= LEVEL_0_2 {

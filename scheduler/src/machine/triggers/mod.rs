@@ -1,4 +1,12 @@
-//! The commands about single triggers.
+//! The commands about single triggers. Most modules are named for their command. The others are:
+//!
+//! - `conditions`: a Schedule that keeps, replaces or restarts the trigger that has its id.
+//! - `end`: ends a trigger individually, instead of in a run.
+//! - `fast_path`: applies common Schedule commands directly from their encoded bytes.
+//! - `outcome`: completes, retries or dead-letters a trigger.
+//! - `redact`: removes personal data from a trigger's row, for a business.
+//! - `restart`: frees the id of an ended trigger before its retention is over.
+//! - `target`: finds the trigger that a command names, and checks that the command may change it.
 
 pub(crate) mod abort;
 pub(crate) mod cancel;

@@ -2,7 +2,8 @@
 //! trigger without an attempt.
 //!
 //! A [`DeliveryRef`] identifies the delivery that an outcome is about. A **snooze** is a Retry by which a handler
-//! postpones its work without using an attempt.
+//! postpones its work without using an attempt. A **throttle** is a snooze whose delay is only a minimum, so that the
+//! backoff grows while a receiver stays overloaded.
 
 use bytes::Bytes;
 
@@ -166,6 +167,7 @@ impl ApplyContext<'_, '_> {
                 )
                 .max(requested_delay)
             }
+            // The executor has requested no delay of its own.
             0 => retry::backoff(&policy, generation, delivery.attempt),
             _ => requested_delay,
         };
@@ -245,6 +247,7 @@ impl ApplyContext<'_, '_> {
             _ => return Err(Refusal::AlreadyEnded(self.partition.current_receipt(&lookup)?).into()),
         }
         if !self.partition.topic_of(lookup.record.lane)?.is_paused() {
+            // The second argument is what was expected.
             return Err(invalid("topic", "paused"));
         }
         let fired_trigger = load_fired(self.partition, &lookup)?;

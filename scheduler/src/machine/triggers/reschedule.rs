@@ -51,6 +51,7 @@ impl ApplyContext<'_, '_> {
             // The triggers of a concurrency key queue by their *queue due* time. A bulk shift moves that time even into
             // the past, whereas any other change moves it only to a time in the future.
             if is_bulk_shift && let When::At(new_due_ms) = when {
+                // The due time without the delay that waiting for links has added.
                 let old_due_ms = position.due.as_millis().saturating_sub(trigger.blocked_ms);
                 shift_queue_due(self.partition, links, old_due_ms, new_due_ms);
             } else {
@@ -84,6 +85,7 @@ impl ApplyContext<'_, '_> {
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
         self.deduplication_window.remember(&mut record.extras, request_id, kind, &receipt);
+        // `Live` is the stage of a trigger in a first-attempt lane.
         record.stage = Stage::Live;
         record.lane = lane;
         record.position = position;

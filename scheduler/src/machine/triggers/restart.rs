@@ -22,7 +22,7 @@ impl ApplyContext<'_, '_> {
                 self.campaign_changes.move_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
                 self.partition.remove_trigger_row(lane, position);
             }
-            // The trigger has its own history row, and an expiry row that schedules the deletion of that row.
+            // Lists find the ended trigger by its history row. An expiry row schedules the deletion of that row.
             TriggerState::EndedIndividually => {
                 self.partition.overlay.delete(&keys::history(lane, position));
                 self.partition.overlay.delete(&keys::expiry(record.visible_until, hash));

@@ -12,7 +12,8 @@ use crate::upgrade::LEVEL_0_4;
 use super::target::Precheck;
 
 impl ApplyContext<'_, '_> {
-    /// Makes the next attempt due now, unless it is due already. The generation stays.
+    /// Makes the next attempt due now, unless it is due already. The generation stays. The reply is `Moved` in both
+    /// cases.
     pub(crate) fn retry_now(&mut self, command: RetryNow) -> Result<Reply, CommandError> {
         let RetryNow { namespace, id, expected_generation, request_id } = command;
         let lookup = match self.find_trigger_or_replay(

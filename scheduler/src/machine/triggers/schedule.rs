@@ -51,6 +51,7 @@ impl ApplyContext<'_, '_> {
     /// can have it. The lookup therefore reads only the writes that are not stored yet, the overlay.
     pub(crate) fn schedule_with_unique_id(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
         let lookup = self.partition.look_up_id_in_overlay(hash)?;
+        // The relaxed limits let a business create its topic even if callers have used up theirs.
         self.create_or_replay(lookup, command, hash, TopicLimits::Relaxed)
     }
 
@@ -84,6 +85,7 @@ impl ApplyContext<'_, '_> {
         trigger.links = self.linker().link_new_trigger(&mut command, &trigger.payload)?;
         let mut record = new_id_record(self.partition.now, lane, position, command.fingerprint, command.local_time);
         self.linker().insert_or_block(&command.id, &mut record, &mut trigger)?;
+        // `None`: the trigger was in none of its campaign's counts before.
         self.campaign_changes.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
         self.partition.put_id_record(hash, &record);
         self.partition.notify_watchers(&command.namespace, &command.id);
@@ -101,6 +103,7 @@ pub(crate) fn new_id_record(
     local_time: Option<LocalTime>,
 ) -> IdRecord {
     let extras = IdExtras { first_local_time: local_time, ..IdExtras::default() };
+    // `visible_until` is set only when the trigger ends.
     IdRecord { stage: Stage::Live, lane, position, fingerprint, created: now, visible_until: Timestamp::MIN, extras }
 }
 
@@ -123,6 +126,7 @@ pub(crate) fn build_trigger(
         created_ms: created.as_millis(),
         changed_at_plus_one: 0,
         progress: None,
+        // 0: the idempotency key contains the current generation.
         idempotency_generation: 0,
         links: None,
         blocked_ms: 0,

@@ -44,6 +44,7 @@ pub(crate) struct ApplyCache {
     no_removals_from: BTreeMap<LaneId, Position>,
     /// Rows before this position were due when the cache was loaded, so any of them may have been removed.
     removals_tracked_from: Position,
+    /// Shows, without a read, that an id is unused.
     pub id_filter: IdFilter,
 }
 
