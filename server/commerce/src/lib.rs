@@ -84,6 +84,7 @@ impl Commerce {
     /// Creates the handlers. Fails if the file `gift.kakao_directory`, which maps KakaoTalk users to their addresses,
     /// is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
+        // The vault holds the gift key. Without `gift.key_file`, the directory is not read.
         let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.commerce_vault().is_ok());
         let directory = KakaoDirectory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
@@ -117,11 +118,14 @@ impl Commerce {
             // Checks sessions, and carries out erasures.
             tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
+            // Stores links and codes in advance for the minutes in which many gifts are due.
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
             // Merges the second row of each prepared gift into the gift's row, after it was sent.
             tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
             // Adds older gifts to the indexes.
             tasks.push(gift::backfill_older_gifts(partition.clone()).boxed());
+            // Replaces a failed partial refund from before feature level 4, and the refund behind it, with one full
+            // refund.
             tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }
         tasks

@@ -41,6 +41,7 @@ impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
         let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;
         Ok(v1::ChargeWalletResponse {
             wallet: Some(wallet_to_proto(outcome.answer.wallet)),
+            // Whether the request was a duplicate.
             replayed: outcome.replayed,
         })
     }
@@ -77,6 +78,7 @@ impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
             "expected a request id, so that a retry does not debit twice".into()
         });
         let id = hex::encode(v.parse_request_id("request_id", &message.request_id));
+        // The operator either pays the money out to the user, or corrects a charge. `Kind::Debit` is only for orders.
         let kind = if message.payout { Kind::Payout } else { Kind::Correction };
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
         let command = v.finish(Command { kind: kind.into(), user, reference, id, refund_number: 0, won })?;

@@ -18,6 +18,7 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
         gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()).map(|sent| sent.channel());
     v1::Gift {
         ended: gift.has_ended(),
+        // Why the gift is delayed, has failed or needs manual review. It is empty once the problem is solved.
         trouble: gift.current_trouble().to_owned(),
         sender: Some(people::party_to_proto(gift.sender().clone())),
         recipient: Some(people::party_to_proto(gift.recipient().clone())),
@@ -33,6 +34,7 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
         message: gift.message,
         transferred: gift.transferred,
         version: gift.version,
+        // The shop that redeemed the gift.
         shop: gift.shop,
     }
 }

@@ -71,6 +71,7 @@ impl GiftHandler {
         if token.is_empty() {
             return Ok(String::new());
         }
+        // The ciphertext is bound to this list and namespace.
         Ok(URL_SAFE_NO_PAD.encode(self.node.commerce_vault()?.encrypt_text(&[GiftsByEmail::NAME, namespace], token)))
     }
 
@@ -145,6 +146,7 @@ impl PagedList for GiftsByEmail {
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let person = PersonIdentifier::Email(self.email.clone());
         let has_person = |gift: &Gift| person.matches(gift.sender()) || person.matches(gift.recipient());
+        // Every examined gift yields its id, with `None` if it does not match.
         let row = |gift: Gift| (gift.id.clone(), Some(gift).filter(has_person).map(convert::gift_to_proto));
         Ok(gift::list(source.rows, &self.namespace, after, limit)?.into_iter().map(row).collect())
     }

@@ -1,6 +1,8 @@
 //! The tokens in gift links. A link is the secret URL of the recipient's page. Its token is the gift's hash slot and
-//! 128 unpredictable bits, in URL-safe base64. The module also encrypts and hashes tokens and redemption codes for
-//! storage.
+//! 128 unpredictable bits, in URL-safe base64.
+//!
+//! The module also encrypts and hashes tokens and redemption codes for storage, with the gift key in the [`Vault`]. The
+//! list of names in each call, such as `["link", namespace]`, binds the result to that use.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -21,7 +21,8 @@ impl AnyNodeHandler<v1::ListGiftsRequest> for GiftHandler {
     ) -> Result<v1::ListGiftsResponse, Error> {
         let v1::ListGiftsRequest { sender_id, page_size, page_token, .. } = message;
         let mut v = Violations::new();
-        // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts.
+        // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts. A
+        // sender's id has the same syntax as a trigger's.
         v.check_trigger_id("sender_id", &sender_id);
         let search = v.finish(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
         let v1::SearchGiftsResponse { gifts, next_page_token } =
@@ -78,9 +79,11 @@ impl PagedList for GiftSearch {
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Gift>, StoreError> {
         let GiftSearch { namespace, sender_id: sender, shop, from_ms, to_ms } = self;
         let period = *from_ms..*to_ms;
+        // Each candidate is a page cursor, with its gift only if the send time is in the period.
         let candidates = if sender.is_empty() {
             gift::list_in_period(source.rows, namespace, &period, after, limit)?
         } else {
+            // A sender's gifts are listed newest first. The cursor is a generation, and 0 starts at the newest.
             let gifts = gift::list_by_sender(source.rows, namespace, sender, after.parse().unwrap_or_default(), limit)?;
             let row =
                 |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));

@@ -161,6 +161,7 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
         let command = Kind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
             check_result: result.into(),
+            // The provider's id of the message is not known here.
             provider_id: String::new(),
             reported_by: operator,
             ..Default::default()

@@ -4,6 +4,12 @@
 //! `Vault` holds the gift key, which encrypts and hashes them. A transfer changes the holder, the link and the code.
 //!
 //! The *nonce* of a page is a keyed hash that ties its forms to the current holder.
+//!
+//! - `manage` has the calls of senders and operators, `receive` those of recipients and shops, `terminal` those of
+//!   shops' devices, and `support` those of customer support.
+//! - `derivation` derives a gift's first secrets, and `people` validates senders and recipients.
+//! - `find` searches by address or secret, `summary` counts by state, and `backfill` updates gifts of earlier releases.
+//! - `warnings` warns of a payment that can no longer be refunded when its gift expires.
 
 mod after_restore;
 mod backfill;

@@ -1,7 +1,8 @@
 //! The calls with which recipients open, accept and transfer gifts, and shops redeem them.
 //!
 //! A recipient has a **link**, a secret URL with a token. Accepting the gift reveals its code. A **terminal** is a
-//! shop's device with its own secret.
+//! shop's device with its own secret. The **nonce** is a signed token that opening a gift returns, and that accepting
+//! or transferring it requires. It is derived from `holder_number`, which grows with each new link.
 
 use bytes::Bytes;
 use domain::Kind;

@@ -26,6 +26,7 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         self.node.commerce_vault()?;
         let mut v = Violations::new();
         check_id_with_min_length(&mut v, &message.gift_id, self.node.config().gift_id_length_min);
+        // The ids of products and senders have the same syntax as those of triggers.
         v.check_trigger_id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.check_trigger_id("sender.id", &sender.id);

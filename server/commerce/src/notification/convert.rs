@@ -30,6 +30,7 @@ pub(super) fn notification_to_proto(gift_id: &str, stored: NotificationWithTrigg
             .into_iter()
             .map(|address| v1::Way { channel: channel_to_proto(address.channel()).into(), address: address.address })
             .collect(),
+        // The masked name of the addressee, not an address.
         to: notification.to,
         provider_id: notification.provider_id,
         failures: trigger.as_ref().map_or(0, |trigger| trigger.failed_attempts),
@@ -49,6 +50,7 @@ fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> 
         NotificationStatus::Obsolete => return (State::Moot, ended_at),
         NotificationStatus::Pending | NotificationStatus::Dead => {}
     }
+    // `Outcome` is the trigger's current state, whether or not it has ended.
     match trigger.map(|trigger| (trigger.state, trigger)) {
         Some((Outcome::Scheduled | Outcome::Fired, _)) => (State::Waiting, None),
         Some((Outcome::Retrying, _)) => (State::Retrying, None),

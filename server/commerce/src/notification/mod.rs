@@ -42,6 +42,7 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
         Violations::collect(|v| check_gift_id(v, id))?;
         let stored = leader.replica.read_linearizable(|rows| {
             let gift = gift::get(rows, leader.namespace, id)?;
+            // The gift of another sender counts as not found. An empty `sender_id` matches any.
             if gift.is_none_or(|gift| !sender_id.is_empty() && gift.sender().id != *sender_id) {
                 return Ok(None);
             }
@@ -82,6 +83,7 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
         let requeue =
             Requeue { namespace: leader.namespace.to_owned(), id: message.id, request_id, ..Requeue::default() };
         match leader.replica.commit_scheduler_command(Kind::Requeue(requeue)).await {
+            // The trigger has moved out of the dead letters.
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected_reply("Requeue", other)),
             Err(Error::Refused { partition, refusal: Refusal::NotFound }) => {

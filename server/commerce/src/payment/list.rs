@@ -49,6 +49,7 @@ impl PagedList for PaymentList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Payment>, StoreError> {
         let sale = Some(self.sale_id.as_str()).filter(|sale| !sale.is_empty());
+        // UNKNOWN means that the provider may or may not have captured the money. An index lists the candidates.
         let list = match v1::PaymentState::try_from(self.state) {
             Ok(v1::PaymentState::Unknown) => payment::list_possibly_unknown,
             _ => payment::list,

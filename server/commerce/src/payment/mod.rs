@@ -1,4 +1,8 @@
 //! The handlers of `PaymentService`: payments, refunds, and the reconciliation of the ledger.
+//!
+//! `deadline` derives the deadline for refunds, `resolve` has the operators' calls for manual reviews, and `wait` waits
+//! for a payment's result. `merge` is a task that repairs refunds from before feature level 4: it replaces a failed
+//! partial refund, and the one that waits behind it, with one full refund.
 
 mod convert;
 mod deadline;

@@ -89,6 +89,7 @@ impl PagedList for ProductList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Product>, StoreError> {
         let products = product::list(source.rows, &self.namespace, after, limit)?.into_iter();
+        // Each item is `Some`, because this list has no filter.
         Ok(products.map(|product| (product.id.clone(), Some(product_to_proto(product)))).collect())
     }
 }

@@ -50,6 +50,7 @@ pub(super) fn order_to_proto(
         awaits_approval: order.awaits_approval && order.state_at(now) == sale::OrderState::Pending,
         rejection: order.rejection,
         seats: order.seats,
+        // The operator who gave the order to the user for free, if any.
         given_by: order.given_by,
         id: order.id,
         sale_id: order.sale,

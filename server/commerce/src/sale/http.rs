@@ -118,6 +118,7 @@ fn to_messages(change: Result<v1::Place, Error>, uri: &Uri) -> Vec<Message> {
             let close = socket::close_frame_for(&error);
             vec![
                 Message::text(
+                    // The problem is sent without a request id.
                     json!({ "problem": Problem::from(error).with_path_and_request_id(uri.path(), "") }).to_string(),
                 ),
                 close,

@@ -66,7 +66,6 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.begin_counter(REQUESTS, "Requests to place an order. Labels: namespace, sale, item, result.");
     for_each_item(&sales, |labels, _, counts| {
         let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
-        // `repeated` counts duplicate requests for existing orders.
         for (result, count) in [("placed", counts.orders), ("repeated", counts.repeated)].into_iter().chain(refused) {
             page.add_sample(&with_label(labels, "result", result), count as f64);
         }

@@ -1,5 +1,11 @@
-//! The handlers of `SaleService`. This file creates, opens, closes and reads sales. Orders are in `order`,
-//! vouchers in `voucher`, and the waiting line in `line`.
+//! The handlers of `SaleService`. This file creates, opens, closes and reads sales. Orders are in `order`, vouchers in
+//! `voucher`, and the waiting line in `line`.
+//!
+//! - `http`: watches of orders and places, as server-sent events or over WebSocket.
+//! - `readiness`: metrics that show whether a sale is ready to open.
+//! - `settings`: converts a sale between its stored and public forms.
+//! - `tally`: counts the order requests that were answered without a log entry.
+//! - `trial`: the page on which a developer can try out a sale.
 
 mod convert;
 pub(crate) mod http;

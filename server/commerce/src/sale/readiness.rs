@@ -52,6 +52,7 @@ pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
 /// Returns the namespace and id of each sale that is open or opens soon, and whether it has an item with a price.
 fn upcoming_sales(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
     let is_open_or_opens_soon = |sale: &Sale| {
+        // A sale can close before its planned time, when it sells out.
         now.after(REPORT_AHEAD).as_millis() >= sale.opens_at && now.as_millis() < sale.effective_closes_at()
     };
     let with_price = |(namespace, id): (String, String)| {

@@ -202,6 +202,7 @@ pub(super) fn resolve_time(
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
 pub(crate) fn normalized_settings(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
     let (sale, items) = Violations::collect(|v| sale_from_proto(v, given, zones)).ok()?;
+    // `free` (the available units), `results` (the counts of requests) and `state` are not settings.
     let item = |stored| v1::Item {
         free: 0,
         results: None,

@@ -85,6 +85,7 @@ fn group_into_shows(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Lis
     // An item without a show forms its own group, even if a show has the same name.
     let mut groups: BTreeMap<_, Vec<(&Item, &ItemStock)>> = BTreeMap::new();
     for item_stock in items {
+        // A ticket is an item with a start time, seats or a show.
         if let Some(item) = item_stock.item.as_ref().filter(|item| item.is_ticket()) {
             let id = if item.show.is_empty() { &item.id } else { &item.show };
             groups.entry((item.starts_at, id.as_str(), item.show.is_empty())).or_default().push((item, item_stock));

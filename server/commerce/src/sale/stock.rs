@@ -123,6 +123,7 @@ fn count_remaining(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -
         remaining.availability = settings::availability_of_sale(sale, &items, now).into();
     }
     items.retain(|item_stock| item_stock.item.as_ref().is_some_and(|item| item.on_sale && !item.has_show_begun(now)));
+    // A seat that several items offer counts once.
     remaining.free = sale::distinct_free_units(&items.iter().collect::<Vec<_>>());
     for item_stock in items {
         let item = item_stock.item.unwrap_or_default();
@@ -208,6 +209,8 @@ impl Query for SeatPlanQuery {
         let (Some(plan), Some(sale), Some(item)) = (plan, &stored.sale, item) else {
             return Err(not_found(replica.number(), "item"));
         };
+        // No entry is written when a sale opens. So `time_for_sale_state` lets this node's clock advance `now`, but
+        // only up to the opening.
         let availability =
             settings::availability_to_proto(item.availability(sale, time_for_sale_state(replica, now, sale))).into();
         Ok(v1::ListSeatsResponse { availability, ..seats_to_proto(plan, self.with_seat_names) })

@@ -1,5 +1,5 @@
-//! The handlers of `ShopService`, which manage shops and their terminals. Redemption at a terminal is in
-//! `gift::terminal`.
+//! The handlers of `ShopService`, which manage shops and their terminals: the devices that redeem codes. `secret`
+//! generates and hashes the terminals' credentials. Redemption at a terminal is in `gift::terminal`.
 
 mod convert;
 pub(crate) mod secret;
@@ -86,6 +86,7 @@ impl PagedList for ShopList {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Shop>, StoreError> {
         let shops = shop::list(source.rows, &self.namespace, after, limit)?.into_iter();
+        // Each row is its key and its item. `None` would mean that a filter excludes the row.
         Ok(shops.map(|shop| (shop.id.clone(), Some(convert::shop_to_proto(shop)))).collect())
     }
 }

@@ -20,6 +20,7 @@ impl CommerceLookups for UserHandler {
     }
 
     fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error> {
+        // Each open stream of the user has such a subscription, to learn when its session ends.
         if self.subscribe_to_user(token).other_subscriber_count() < super::sessions::STREAMS_PER_USER_MAX {
             return Ok(());
         }

@@ -1,6 +1,6 @@
 //! The handlers of `UserService`: sign-up and login (`login`), session tokens (`sessions`), the permissions of a token
 //! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call;
-//! `user_ref` finds that partition.
+//! `user_ref` finds that partition. `commerce_lookups` has the lookups that authentication and auditing need.
 
 mod customers;
 mod erasure;

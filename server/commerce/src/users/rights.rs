@@ -50,8 +50,7 @@ impl UserHandler {
     }
 }
 
-/// Authorizes a call that names its user. `Caller::bind_user_id` fills in the caller's id, and rejects that of another
-/// user.
+/// Authorizes a call that names its user. It fills in the caller's id, and rejects that of another user.
 fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Bytes) -> Result<Bytes, Error> {
     let mut rules = RuleMatcher { method, message: &message, result: None };
     rules.apply_if_type_matches(|request: &mut gift::ReserveRequest| {

@@ -101,6 +101,7 @@ impl UserHandler {
                 let _ = tokio::time::timeout(RECHECK_EVERY, subscription.changed()).await;
                 match self.check_session(&token).await {
                     Ok(_) => last_checked = Instant::now(),
+                    // Tolerate every error that may pass with time, but not for long.
                     Err(error)
                         if error.may_retry(RetryHorizon::Indefinitely)
                             && last_checked.elapsed() < UNCHECKED_TIME_MAX => {}
@@ -136,6 +137,7 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         }
         partition.read_barrier().await?;
         let replica = &partition.require_local_replica()?;
+        // A restore raises the epoch, which ends the sessions of earlier epochs.
         let epoch = cluster_epoch(replica)?;
         let now = replica.current_time();
         let expires_ms = replica.point_read_local(|rows| {

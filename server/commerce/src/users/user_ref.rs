@@ -54,6 +54,7 @@ impl UserHandler {
     pub(super) fn parse_login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
         let mut v = Violations::new();
         let login = v.check_name(field, given, 1..=128).to_lowercase();
+        // Only a text in the form of a user id has a hash slot.
         v.require(hash_slot_of_user_id(&login).is_none(), field, || "expected a login, got a user id".into());
         v.finish(())?;
         let hash = self.node.commerce_vault()?.keyed_hash(&["login", namespace], &login);

@@ -92,6 +92,7 @@ impl TransferInput {
             return Vec::new();
         }
         let error = |field: &str| match field {
+            // An error about the recipient as a whole means that this person already holds the gift.
             "to" => FieldError { field: TransferField::Contact, problem: FieldProblem::CurrentHolder },
             "to.name" => FieldError {
                 field: TransferField::Name,

@@ -145,7 +145,7 @@ impl PageRequest {
         }
     }
 
-    /// Responds with the error page for a failed call.
+    /// Responds with the error page for a failed call. A [`Problem`] is an API error in its HTTP/JSON form.
     fn problem_response(&self, problem: &Problem) -> Response {
         let has_reason = |reason: Reason| problem.reason() == reason.api_name();
         if has_reason(Reason::NotFound) || has_reason(Reason::InvalidField) || has_reason(Reason::NotConfigured) {

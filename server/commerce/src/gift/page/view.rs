@@ -63,6 +63,7 @@ pub(super) fn product(gift: Option<&v1::Gift>) -> ProductView {
 
 fn page_state(opened: &v1::OpenGiftResponse) -> GiftState {
     use v1::GiftState as ProtoState;
+    // `passed_on`: the holder of this URL has transferred the gift to another person.
     if opened.passed_on {
         return GiftState::Transferred;
     }

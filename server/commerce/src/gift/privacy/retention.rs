@@ -59,7 +59,7 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
 /// Runs a pass over each namespace that has a retention period, once a day and whenever the period changes. A pass
 /// stores no progress, so a new leader starts from the beginning.
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
-    // By namespace: the day of its last complete pass, and the retention in days that it used.
+    // By namespace: the day of its last complete pass in Korean time, and the retention in days that it used.
     let mut last_passes: BTreeMap<String, (Day, u32)> = BTreeMap::new();
     loop {
         sleep_until_aligned_tick(CHECK_INTERVAL).await;

@@ -69,6 +69,7 @@ impl GiftHandler {
         let attempt = |attempt_number| {
             let command = Kind::BeginSend(gift::BeginSend {
                 gift_id: gift.id.clone(),
+                // The gift's retry round, from the payload of its send trigger.
                 round: message.round,
                 rejected: rejected.clone(),
                 secrets: Some(derivation::first_secrets(

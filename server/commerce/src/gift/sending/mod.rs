@@ -4,6 +4,9 @@
 //! the next round starts only if no message was accepted. A *burst* is a minute in which many gifts are due. Its gifts
 //! are *prepared*: their links and codes are stored in advance, so that their first turns are cheap. After sending,
 //! they are *settled*: their own rows are updated, and their reminders and notifications are scheduled.
+//!
+//! `turns` has the calls that start turns, with the fast path for prepared gifts. `deliver` starts the other turns, and
+//! serves executors' other calls. `turn_request` reads on which channels an executor cannot send.
 
 pub(crate) mod deliver;
 pub(crate) mod prepare;

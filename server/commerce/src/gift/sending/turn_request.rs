@@ -43,6 +43,7 @@ pub(crate) fn next_channel_if_unavailable(
     gift: &Gift,
     skipped_channels: &[Channel],
 ) -> Option<Channel> {
+    // A round is one pass over the gift's channels, counted from 1. The request has that of its trigger's payload.
     let retry_round = gift.send_progress.as_ref().map_or(1, |sending| sending.round);
     let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && retry_round == request.round;
     // A provider's rejections must reach the log, because they end the previous turn.

@@ -164,6 +164,7 @@ impl GiftHandler {
         if turns_to_begin.is_empty() {
             return results;
         }
+        // The task that finishes the bookkeeping of sent prepared gifts gives way while gifts are being sent.
         self.settlement_pacer.record_send_attempt();
         let command = prepared::Command { turns_to_begin, ..Default::default() };
         // If the outcome is unknown, `begin_turn` resumes any turn that has begun.

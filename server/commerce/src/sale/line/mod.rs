@@ -1,5 +1,5 @@
-//! The waiting line. Any replica serves positions. The leader answers retries and rejections from its rows, so only a
-//! change of a place costs a log entry.
+//! The waiting line. Any replica serves a user's position in it. The leader answers retries and rejections from its
+//! rows, so only a change of a place costs a log entry.
 //!
 //! A user *joins* the line and waits. At position 0 the user is offered entry, and *enters* to become active. A *line
 //! token* identifies the place in later calls.

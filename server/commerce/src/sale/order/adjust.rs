@@ -14,6 +14,8 @@ impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::RefundOrderRequest,
     ) -> Result<v1::RefundOrderResponse, Error> {
+        // `voucher` is the number, counted from 1, of the gift card from which the amount is taken. It may be 0 if the
+        // order has at most one card.
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
         let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(!message.request_id.is_empty(), "request_id", || {
@@ -35,6 +37,7 @@ impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
         let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
         let until = (message.valid_until, message.valid_until_local);
+        // The second result is the local time as given, which the command does not store.
         let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.time_zones());
         let command = v.finish(ExtendVoucher { sale, order, vouchers, valid_until: until })?;
         Ok(v1::ExtendVoucherResponse { order: Some(self.change_order(leader, Kind::ExtendVoucher(command)).await?) })

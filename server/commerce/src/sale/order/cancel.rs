@@ -48,6 +48,7 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         let payment = payment.map(with_refund_deadline);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
+            // The refund would be partial, but this payment can only be refunded as a whole.
             Some(RefundObstacle::WholeOnly) => Obstacle::WholeOnly,
             Some(RefundObstacle::DeadlinePassed) => Obstacle::DeadlinePassed,
         };
@@ -69,6 +70,7 @@ fn cancel_command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<
         "expected at most 10, such as A-3-12".into()
     });
     v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
+    // The order id is checked with the rules for trigger ids.
     v.check_trigger_id("order_id", &order);
     v.finish(())?;
     let seats = seats.into_iter().map(convert::normalize_seat).collect();

@@ -1,5 +1,7 @@
 //! Places and reads orders. The leader answers retries and rejections from its rows, so only an order that can succeed
 //! costs a log entry.
+//!
+//! `adjust` has an operator's changes to an order: refunding a chosen amount, and extending vouchers.
 
 mod adjust;
 mod cancel;
@@ -49,6 +51,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
         let result_to_count = match &outcome {
             Ok(outcome) if outcome.replayed => Some("repeated"),
             Err(Error::Domain { refusal, .. }) => match refusal.reason() {
+                // A reason without a variant of its own, such as SOLD_OUT.
                 Reason::Named => Some(refusal.reason_name.as_str()),
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
                 _ => None,
@@ -62,6 +65,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
         let outcome = match outcome {
             Ok(outcome) => outcome,
             Err(error) => {
+                // If the item is sold out, the error reports when the units of unpaid orders may become free.
                 return Err(self.memory.stock.add_earliest_hold_end(leader, &order.sale, &order.item, error).await);
             }
         };
@@ -136,6 +140,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
                 "expected no value when sale_id, user_id or attention is set".into()
             });
             let list = v.finish(OrdersById { namespace: namespace.to_owned(), id: order_id.clone() })?;
+            // `None`: search all partitions.
             let (orders, next_page_token) =
                 pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
             return Ok(v1::ListOrdersResponse { orders, next_page_token });

@@ -48,6 +48,7 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let outcome = self.commit_with_new_voucher_codes(leader, vault, (&sale, &id), order.units, pay).await?;
         let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
         let is_unpaid = |order: &Order| order.state() == OrderState::Pending;
+        // Near the call's deadline this returns the current state, even if the payment is still in progress.
         let (order, payment) =
             await_payment(leader.replica, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
                 .await?;

@@ -46,6 +46,7 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
 }
 
 fn use_to_proto((number, voucher_use): (u32, VoucherUse)) -> v1::VoucherUse {
+    // `key_id` names the API key that made the use.
     let VoucherUse { at, shop, returned_at: returned, amount_won, key_id, .. } = voucher_use;
     v1::VoucherUse {
         number,
@@ -98,6 +99,8 @@ impl PagedList for UsableVouchers {
     const NAME: &'static str = "vouchers.usable";
     type Item = OrderVouchers;
 
+    /// Returns the page cursor of each order, with its usable vouchers if it has any. The cursor, like `after`, is the
+    /// generation that created the order.
     fn read(
         &self,
         source: ListSource<'_>,

@@ -17,7 +17,9 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::ReissueVoucherRequest,
     ) -> Result<v1::ReissueVoucherResponse, Error> {
+        // The vault encrypts and decrypts the codes.
         let vault = self.node.commerce_vault()?;
+        // `voucher` is the voucher's number in the order, counted from 1, or 0 for the only one.
         let v1::ReissueVoucherRequest { sale_id: sale, order_id: order, voucher, user_id: user, .. } = message;
         sale::check_id("sale_id", &sale).map_err(invalid_field_from_refusal)?;
         // Without a user, the voucher keeps its holder and only gets a new code.
