@@ -23,6 +23,7 @@ use crate::worker::ImportWorker;
 
 /// The state that all requests of a node share.
 pub struct Console {
+    /// The entry point of API calls, which authorizes and audits them.
     pub gateway: Arc<Gateway>,
     /// The cached API responses of panels that refresh themselves, so that ten open consoles cost as much as one.
     pub panel_responses: TaskCache<Bytes>,

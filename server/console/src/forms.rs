@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::format::{OptionalTime, to_proto_time};
 use crate::view::{Block, Field, Form, Input, Link, Page, Reply, Section, Selection, Tone};
 
-/// The parameters that every form gets anew.
+/// The parameters that every form gets anew: the CSRF token, the request id, the namespace and the time zone.
 const GENERATED_PARAMS: [&str; 4] = ["csrf", "request", "ns", "zone"];
 const REASON_CHARS_MAX: usize = 200;
 
@@ -49,8 +49,10 @@ impl Cx {
             && self.may_open("selected")
         {
             table.selection = Some(Selection {
+                // Only the hidden fields of this form are used, so it needs no button text.
                 hidden: self.filter_form("selected", hidden, "").hidden,
                 buttons: buttons.to_vec(),
+                // The label of each row's checkbox.
                 select: self.t("선택", "Select"),
                 select_all: self.t("이 페이지 모두 선택", "Select all on this page"),
                 heading: self.t("선택한 항목", "Selected rows"),
@@ -101,7 +103,7 @@ impl Cx {
         self.field("reason", self.t("사유", "Reason")).required().hint(hint)
     }
 
-    /// Returns a page with one form, below the blocks that explain it.
+    /// Returns a page with one form, below the blocks that explain it, in a section without a heading.
     pub fn form_page(&self, title: impl Into<String>, mut blocks: Vec<Block>, form: Form, back_url: String) -> Reply {
         blocks.push(Form { back: Some(Link::new(self.t("돌아가기", "Back"), back_url)), ..form }.into());
         Page::new(title, vec![Section { is_narrow: true, ..Section::new("", blocks) }]).into()

@@ -20,7 +20,7 @@ pub struct Frame {
     role: &'static str,
     time: String,
     settings_url: String,
-    /// The URL from which a page that is not live refreshes the time and the pauses.
+    /// The URL from which the time and the pauses are refreshed, on a page that does not refresh its own content.
     header_url: String,
     sign_out: Option<Form>,
     /// The notices about paused topics and namespaces, or `None` if the cluster did not answer.

@@ -135,7 +135,8 @@ impl<'a> RequestHandler<'a> {
         if !cx.node().api_keys().has_file() {
             cx.signed_in_caller = Some(session::localhost_caller(head, cx.client_ip)?);
         }
-        // The node limits the memory for request bodies by how much it trusts the caller.
+        // The node limits the memory for request bodies by how much it trusts the caller, and reserves a part for
+        // operators. The local caller has no key and so no role, and counts as an operator.
         if let Some((person, meter)) = cx.signed_in_caller.as_ref().zip(head.extensions.get::<BodyMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
             meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::ApiKey });
@@ -395,6 +396,7 @@ impl<'a> RequestHandler<'a> {
     ) -> Response {
         match reply {
             Reply::Page(page) => match layout::render(&self.cx, frame, page, notice) {
+                // The page may embed a large result file, so the upload counts toward the limit until it is sent.
                 Ok(html) => (status, Html(self.cx.uploaded_file.clone().keep_permit_until_sent(html))).into_response(),
                 Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
             },

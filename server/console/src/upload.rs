@@ -93,8 +93,8 @@ pub async fn receive(
                 let Some(chunk) = part.chunk().await.map_err(unreadable)? else { break };
                 unparsed.store(0, Ordering::Relaxed);
                 if upload.is_discarded {
-                    // Release the bytes read so far from the node's budget for request bodies. They would otherwise
-                    // crowd out the files that have a permit.
+                    // Release the bytes read so far from the node's budget for request bodies, by moving them to a
+                    // guard that is dropped at once. They would otherwise crowd out the files that have a permit.
                     drop(meter.map(BodyMeter::retain_message));
                 } else {
                     hash.update(&chunk);

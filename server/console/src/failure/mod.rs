@@ -1,4 +1,5 @@
-//! Explains errors in the language of the console's user.
+//! Explains errors in the language of the console's user. `violations` translates the API's descriptions of invalid
+//! fields, and `causes` explains other errors from their reason and metadata.
 
 mod causes;
 mod violations;
@@ -103,7 +104,7 @@ impl Cx {
     }
 }
 
-/// Returns the error for a page, form or action that does not exist.
+/// Returns the error for a page, form or action that does not exist. It reads "there is no such …".
 pub fn no_such_error(what: &str) -> Error {
     Error::NoSuchCall { what: format!("such {what}") }
 }

@@ -70,6 +70,7 @@ impl Cx {
             return text.to_owned();
         }
         match self.language {
+            // Marketers and support staff are not shown the API's English text.
             Language::Korean if self.is_marketer_or_support() => {
                 "사용할 수 없는 값입니다. 확인한 뒤 다시 입력하세요.".to_owned()
             }

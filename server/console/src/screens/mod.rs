@@ -25,6 +25,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "settings" => settings::show(cx).boxed(),
         // An empty page, from which other pages refresh the time and the pauses in their header.
         "header" => ready(Ok(Page::new("Bosingak", Vec::new()).into())),
+        // The overview page, with the verdict on the next 24 hours.
         "tonight" => tonight::show(cx).boxed(),
         "gifts-today" => tonight::show_gift_summary(cx).boxed(),
         "pause" => delivery_controls::pause_form(cx).boxed(),
@@ -47,6 +48,7 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "sales" => sales::list(cx).boxed(),
         "sale" => sales::show(cx).boxed(),
         "orders.csv" => sales::export_orders(cx).boxed(),
+        // A sale of coupons, unlike "campaigns", which shows the progress of campaigns of triggers.
         "campaign" => ready(Ok(sale_forms::coupon_campaign_form(cx))),
         "sale-edit" => sale_edit::show(cx).boxed(),
         "sale-state" => sale_forms::open_or_close_form(cx).boxed(),

@@ -29,6 +29,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         return Err(Error::invalid("zone", expected));
     }
     let zone: Field = cx.field_with_default("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();
+    // The form only reloads this screen with the zone as a parameter. `&[]`: no extra hidden fields.
     let form = cx.filter_form("settings", &[], cx.t("저장", "Save")).fields([zone.example("Asia/Seoul")]);
     let note = cx.t(
         "이 브라우저에서 모든 시각을 이 시간대로 표시하고 입력합니다.",

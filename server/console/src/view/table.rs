@@ -7,6 +7,7 @@ use super::{Cell, Tone};
 #[derive(Clone, Template)]
 #[template(path = "table.html")]
 pub struct Table {
+    /// The table's `aria-label`.
     pub(super) label: &'static str,
     pub(super) headers: Vec<&'static str>,
     /// The key and the cells of each row.
@@ -48,15 +49,17 @@ impl<const N: usize> From<[Cell; N]> for Row<N> {
     }
 }
 
-/// The form that sends the keys of the checked rows to the screen `selected`.
+/// The form that sends the keys of the checked rows to the console screen that is named `selected`.
 #[derive(Clone)]
 pub struct Selection {
     /// The names and values of the form's hidden fields.
     pub hidden: Vec<(String, String)>,
-    /// The value of `action`, the text and the tone of each button.
+    /// For each button: its value of the form field `action`, its text and its colour.
     pub buttons: Vec<(&'static str, &'static str, Tone)>,
     /// The label of each row's checkbox.
     pub select: &'static str,
+    /// The label of the checkbox that checks all rows.
     pub select_all: &'static str,
+    /// The text before the buttons.
     pub heading: &'static str,
 }

@@ -71,6 +71,7 @@ pub fn undeliverable_reason(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> O
 
 fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
     let fields = [cx.field("name", cx.t("캠페인 이름", "Campaign name")), cx.field("topic", cx.t("토픽", "Topic"))];
+    // The form reloads the screen `campaigns`, and has no hidden fields.
     let form = cx.filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).side_by_side();
     let sections = [Section::new("", vec![Block::Form(form)]).refresh_id("filter")].into_iter().chain(results);
     Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link(
@@ -218,6 +219,7 @@ fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> O
         .filter(|_| is_normalized(&campaign.name))
 }
 
+/// Returns the link to the bulk change that cancels the campaign's triggers, or moves their due times by a duration.
 fn cancel_or_shift_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
     let params = [("topic", topic), ("label", &format!("campaign={name}"))];
     cx.link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)

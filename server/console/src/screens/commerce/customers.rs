@@ -22,6 +22,7 @@ fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
     );
     let field = cx.field("search", cx.t("고객 찾기", "Find a customer")).required().hint(hint).example("010-1234-5678");
     let field = Field { value: search_text.to_owned(), ..field };
+    // `is_in_place` shows the results without leaving the page.
     let form = Form { is_in_place: true, ..cx.post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
     let search = Section { is_narrow: true, ..Section::new("", vec![form.into()]) };
     Page::new(cx.t("고객", "Customers"), [search].into_iter().chain(results).collect()).into()
@@ -29,6 +30,7 @@ fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
 
 pub async fn search(cx: &Cx) -> ScreenResult {
     let text = input::text::normalize_ascii(&cx.required_text("search")?);
+    // The audit entry's subject is empty, because the search text may be personal data.
     let mut results =
         cx.with_audit_entry("SearchCustomers", "", find_gifts_and_orders(cx, &text, cx.param("page"))).await?;
     results.gifts.sort_by_key(|gift| (Reverse(gift.send_at.map(|at| at.seconds)), gift.id.clone()));
@@ -51,6 +53,7 @@ pub async fn search(cx: &Cx) -> ScreenResult {
     if !cx.has_param("page") {
         sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
     }
+    // The section that is marked as the form's result gets the focus.
     sections[0].is_result = true;
     Ok(page(cx, if results.is_search_text_secret { "" } else { cx.param("search") }, sections))
 }

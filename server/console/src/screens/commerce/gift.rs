@@ -86,7 +86,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     actions
 }
 
-/// Shows the gift with its personal data masked.
+/// Shows the gift with its personal data masked, which `false` selects.
 pub async fn show(cx: &Cx) -> ScreenResult {
     Ok(cx.auto_refreshing_page(page(cx, cx.call(get_request(cx)).await?.gift.unwrap_or_default(), false).await?))
 }
@@ -114,12 +114,14 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     }
     if !is_revealed && cx.has_right(Right::FullData) {
         let form = cx.post_form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
-        // Posting this form calls `reveal_personal_data`.
+        // Posting this form calls `reveal_personal_data`. With `is_in_place`, its result appears without leaving the
+        // page.
         blocks.push(Form { tone: Tone::Plain, is_in_place: true, ..form }.into());
     }
     let events =
         gift.events.iter().map(|event| (event.at, cx.state_badge(event.state()), cx.translate_event(&event.what)));
     let events = events.chain(messages.iter().map(|message| timeline::notification_event(cx, message))).collect();
+    // `is_result` gives the section the focus.
     let details = Section { is_result: is_revealed, ..Section::new(cx.t("상세", "Details"), blocks) };
     let link = |(action, button): (&str, String)| {
         let link = cx.link(button, "gift-change", &[("id", id), ("action", action)]);

@@ -32,6 +32,7 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     let order = get_order(cx).await?;
     // This identifies the order across all sales, and is also the id of its payment.
     let id = format!("{}={}", order.sale_id, order.id);
+    // The call for the order already has an audit entry.
     let payment = match order.price_won {
         0 => None,
         _ => none_if_not_found(cx.call_unaudited(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
@@ -141,6 +142,7 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
     let user = cx
         .field("user_id", cx.t("새 소유자의 사용자 ID", "User id of the new holder"))
         .hint(cx.t("비워 두면 코드만 바뀝니다.", "Leave it empty to replace only the code."));
+    // Only staff who may read unmasked personal data get the field for a new holder.
     let fields = [Some(voucher), cx.has_right(Right::FullData).then_some(user), Some(cx.reason_field())];
     let shown_holders = holders_fingerprint(&order);
     let form = cx.post_form(
@@ -227,6 +229,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
     if cx.has_param("quote") {
         sections.push(Section {
             is_narrow: true,
+            // As the result of the form, this section gets the focus.
             is_result: true,
             ..cx.section_or_error(cx.t("환불", "Refund"), refund_preview_blocks(cx, &order).await)
         });

@@ -87,6 +87,7 @@ pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
     let mut sale = Sale { id: id.clone(), title, opens_at, closes_at, items: vec![item], ..Default::default() };
     SaleSetting::CloseWhenSoldOut.apply_input_to(cx, &mut sale)?;
     let coupons = format!("{}{}", cx.t("쿠폰 ", ""), cx.format_count(u64::from(stock), "장", "coupon"));
+    // The confirmation page sends this form again, with the parameter `confirmed`.
     if !cx.has_param("confirmed") {
         let is_valid_id =
             id.len() <= 24 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));

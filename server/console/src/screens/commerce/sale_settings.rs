@@ -124,7 +124,7 @@ impl SaleSetting {
         }
     }
 
-    /// Returns the form field. The caller must fill in the sale's current value.
+    /// Returns the form field, without an initial value. The caller must fill in the sale's current value.
     pub fn field(self, cx: &Cx, sale: &Sale) -> Field {
         let name = self.field_name(sale);
         let label = self.label(cx, sale);

@@ -20,6 +20,7 @@ const EXPORT_BYTES_MAX: usize = 64 << 20;
 
 pub async fn list(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSalesRequest { page_size, page_token, ..Default::default() };
+    // Reads up to four pages' worth of sales, starting at the page token in the URL.
     let (mut sales, next_token) = cx
         .read_list((cx.param("page").into(), 4 * PAGE_SIZE), request, |page| (page.sales, page.next_page_token))
         .await?;
@@ -34,6 +35,7 @@ pub async fn list(cx: &Cx) -> ScreenResult {
         cx.t("아직 판매가 없습니다.", "There are no sales yet."),
     );
     let create = cx.link(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
+    // The section has no title, so a refresh finds its new version by the id.
     let section =
         Section::new("", vec![table, Block::links([cx.next_page_link(&next_token, &[])])]).refresh_id("sales");
     Ok(cx.auto_refreshing_page(Page::new(title, vec![section]).actions([create])))
@@ -99,6 +101,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         Section::new(cx.t("현재 설정", "Current settings"), vec![setting_facts(cx, &sale)]).refresh_id("settings"),
     );
     if cx.may_open("sale-edit") {
+        // `None` selects the form for the sale, not for one item.
         let form = sale_edit::form(cx, &sale, None).side_by_side();
         sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
     }
@@ -210,6 +213,7 @@ fn item_table(cx: &Cx, sale: &Sale) -> Block {
         cx.t("결제 대기", "Held"),
         cx.t("판매됨", "Sold"),
     ];
+    // The last argument is the text for a table without rows.
     Block::table(cx.t("상품", "Items"), headers, sale.items.iter().map(row), "")
 }
 
@@ -259,6 +263,7 @@ pub async fn export_orders(cx: &Cx) -> ScreenResult {
             return Err(Error::Forbidden { why });
         }
         request.page_token = page.next_page_token;
+        // Later pages belong to the same export, so they get no audit entries of their own.
         page = retry(|| cx.call_unaudited(request.clone())).await?;
     }
 }

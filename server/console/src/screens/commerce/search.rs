@@ -106,6 +106,7 @@ impl<'a> Search<'a> {
     }
 
     async fn search_by_phone_or_email(&mut self, text: &str, page: &str) -> Result<(), Error> {
+        // The parser for spreadsheet cells also accepts a Korean mobile number without its leading 0 or +.
         let request = match input::contact::normalize_phone_in_cell(text).filter(|phone| phone.len() > 8) {
             Some(phone) => FindGiftsRequest { phone, ..Default::default() },
             None if text.contains('@') => {
@@ -174,7 +175,8 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Follows a list from the page `token` on, within the search's limits. Returns the token of the rest too.
+    /// Follows a list from the page `token` on, or from its start if that is empty, within the search's limits. Returns
+    /// the token of the rest too.
     async fn read_pages<R: Request, T>(
         &mut self,
         token: &str,

@@ -38,7 +38,7 @@ impl Resolution {
         if matches!(self, Resolution::Minute) { "%R" } else { "%T" }
     }
 
-    /// Returns the link to the triggers of a cell, in the page's namespace.
+    /// Returns a link without text to the triggers of a cell, in the page's namespace, if the person may open it.
     pub fn trigger_list_link(self, cx: &Cx, cell: &ForecastCell) -> Option<Link> {
         let end = from_proto_time(cell.start)? + SignedDuration::from_secs(self as i64);
         cx.link(

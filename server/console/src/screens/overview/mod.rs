@@ -1,4 +1,8 @@
 //! The state of the cluster and its topics.
+//!
+//! The pages are `cluster`, `topic` and `tonight`, the overview of the next 24 hours. The other modules are their
+//! parts: `counts` of triggers by state, the forms that pause and limit delivery, the charts of what is due
+//! (`forecast`), and the `verdict` on whether that work will start on time.
 
 pub mod cluster;
 mod counts;

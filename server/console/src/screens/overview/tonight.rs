@@ -50,6 +50,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let figures =
         backlog.clone().and_then(|backlog| Ok(vec![summary_figures(cx, by_minute.clone().transpose()?, &backlog)]));
     let table = topics.and_then(|list| Ok(vec![topic_table(cx, &list.topics, &backlog?)]));
+    // A page refresh matches each section with its new version by its `refresh_id`. The figures have no title.
     let mut sections = vec![
         verdict,
         cx.section_or_error("", figures).without_frame().refresh_id("figures"),
@@ -142,6 +143,7 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
             cx.format_relative_time(to_proto_time(start.max(cx.now())))
         ))
     });
+    // A link's arguments are its text, a screen and its parameters. The link of a figure needs no text of its own.
     [
         Figure::new(cx.t("24시간 내 예정", "Due in 24 hours"), due)
             .remark(join_details([tr!(cx, "그 이후 {later}", "{later} later"), scope.clone()]))
@@ -263,6 +265,7 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
         let mut sums = [0; 7];
         loop {
             let page = cx.call_unaudited(request.clone()).await?;
+            // `due` counts the paid gifts whose send time has not come yet.
             let counts =
                 [page.due, page.waiting, page.sent, page.unknown, page.failed, page.cancelled, page.pending_payment];
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);

@@ -86,6 +86,7 @@ fn unknown_topic_page(
         "네임스페이스 {namespace}에는 ‘{name}’ 토픽이 없습니다. 토픽은 첫 트리거를 예약할 때 생깁니다.",
         "The namespace {namespace} has no topic “{name}”. The first trigger creates its topic.",
     );
+    // "tonight" is the overview screen, which lists the topics.
     let line = NoticeLine::new(text, cx.link(cx.t("모든 토픽 보기", "Show all topics"), "tonight", &[]));
     let (title, notice) = match findings.is_empty() {
         true => (

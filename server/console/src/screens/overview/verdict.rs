@@ -19,6 +19,7 @@ const FINDINGS_SHOWN_MAX: usize = 20;
 /// Returns the sections of the verdict and of its peaks. `status` is `None` if the API key is limited to some
 /// namespaces.
 pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
+    // The empty name stands for the namespace that is selected in the console.
     let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
     let verdict = cx.call_cached(GetVerdictRequest { namespace }).await;
     let alarms = status.into_iter().flatten().flat_map(|status| &status.alarms);

@@ -198,6 +198,7 @@ impl TriggerAction {
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
 pub fn is_caller_owned(id: &str) -> bool {
+    // Unlike a test for `RESERVED_PREFIX`, this accepts the ids that the server generates for callers' work.
     Violations::collect(|v| v.reject_internal_id("id", id)).is_ok()
 }
 

@@ -21,6 +21,7 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
     // `trigger.attempt` is the number of failed attempts.
     let next_attempt = trigger.attempt + 1;
     let decided_at = cx.format_time(receipt.decided);
+    // `dropped` marks a dead letter that was discarded, and can no longer be requeued.
     let has_details = trigger.retry_at.is_some() || trigger.state() == TriggerState::DeadLettered && !trigger.dropped;
     // After a snooze, the stored details may be those of the snooze, and not of the last failure.
     let has_last_failure_details =

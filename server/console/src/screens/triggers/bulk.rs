@@ -99,6 +99,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         let title = cx.t("미리 보기", "Preview");
         sections.push(match preview_blocks(cx, requested_change(cx)?).await {
             Err(error) if error_reason(&error) == "INVALID_FIELD" => return Err(error),
+            // As the result of the form, the section gets the keyboard focus.
             blocks => Section { is_result: true, ..cx.section_or_error(title, blocks) },
         });
     }

@@ -21,6 +21,7 @@ const ERROR_CHARS_SHOWN: usize = 200;
 pub async fn show(cx: &Cx) -> ScreenResult {
     let (topic, results) = tokio::join!(filter::topic_field(cx), results(cx));
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
+    // The form keeps the selected error group in a hidden field. Its section has no title.
     let form = cx
         .filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter"))
         .fields(fields)
@@ -90,6 +91,7 @@ async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section
     .note(note)
 }
 
+/// Returns the row's key, which is the URL of the group's list, and its cells.
 fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
     let group_params = vec![("topic", group.topic.as_str()), ("group", &group.error)];
     let params = [group_params, cx.params_named(&["error", "died-from", "died-to"])].concat();

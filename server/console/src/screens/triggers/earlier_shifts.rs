@@ -31,6 +31,7 @@ pub fn warning_blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) ->
         blocks.push(Notice::new(Tone::Warning, title, [describe(cx, shift), advice.to_owned()]).into());
         let change = shift.change.clone().unwrap_or_default();
         let topic = change.filter.as_ref().map_or("", |filter| &filter.topic);
+        // A marketer may change only the topics that their API key lists. Other roles pass this check.
         if cx.caller().is_ok_and(|caller| caller.check_marketer_topic(topic).is_ok()) {
             let change = hex::encode(change.encode_to_vec());
             let shift_params =

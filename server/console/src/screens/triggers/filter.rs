@@ -16,7 +16,7 @@ use crate::view::{Field, Link};
 /// The parameters of a filter.
 pub const PARAMS: [&str; 10] =
     ["topic", "label", "from", "to", "blocked", "state", "error", "group", "died-from", "died-to"];
-/// The parameters that select only dead letters.
+/// The parameters that select only dead letters. A `group` is an error text with `*` in place of ids and the like.
 const DEAD_LETTER_PARAMS: [&str; 4] = ["error", "group", "died-from", "died-to"];
 /// The value of `state` for the triggers that have not ended.
 pub const NOT_ENDED: &str = "OPEN";

@@ -97,6 +97,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         };
         left_out.push([trigger_links::id_cell(cx, id), Cell::Text(why)]);
     }
+    // The first section has no heading. The tables on this screen have no text for the empty case.
     let mut sections = vec![Section::new("", confirmation(cx, action, &chosen))];
     if !left_out.is_empty() {
         let title = cx.t("변경하지 않는 트리거", "Left alone");
@@ -166,6 +167,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     if results.iter().all(Result::is_ok) {
         return Ok(cx.redirect_with_notice(summary, list_screen(cx), &list_params(cx)));
     }
+    // A temporary error, such as a timeout, may have come after the change was applied.
     let is_outcome_unknown = |error: &Error| error.may_retry(RetryHorizon::ForSeconds);
     let row = |((id, _), result): (&SelectedRow<'_>, &Result<(), Error>)| {
         let outcome = match result {
@@ -190,5 +192,6 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         (cx.t("나머지는 변경되지 않았습니다.", "The others were not changed."), Block::links([Some(back_link(cx))]))
     };
     let notice = Notice::new(Tone::Warning, summary, [line.to_owned()]);
+    // `is_result` gives the section the keyboard focus.
     Ok(Page::new(title, vec![Section { is_result: true, ..Section::new("", vec![notice.into(), table, next]) }]).into())
 }

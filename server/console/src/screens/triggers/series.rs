@@ -31,7 +31,9 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         series.iter().map(|series| series_row(cx, series)),
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
+    // The links to other pages keep no filter parameters.
     let blocks = warnings(cx, &series).into_iter().chain([table, pager::navigation_links(cx, &next, &[])]);
+    // The section has no title, so a refresh of the page finds it by an id.
     Ok(cx.auto_refreshing_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
 }
 

@@ -217,6 +217,7 @@ pub async fn change(cx: &Cx) -> ScreenResult {
     let action = TriggerAction::from_request(cx)?;
     let id = cx.required_text("id")?;
     let generation = cx.required_number("generation")?;
+    // The confirmation page sends the same form again, with the parameter `confirmed`.
     if action == TriggerAction::Reschedule && !cx.has_param("confirmed") {
         let due = cx.required_time("due")?;
         let mut time = cx.format_long_time(due);

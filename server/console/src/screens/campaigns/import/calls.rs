@@ -239,6 +239,7 @@ impl BatchSender for GatewaySender<'_> {
     }
 
     fn is_fatal(error: &Error) -> bool {
+        // The call was already retried, so an error that allows a retry means that the cluster is still unavailable.
         error.may_retry(RetryHorizon::ForSeconds)
     }
 }

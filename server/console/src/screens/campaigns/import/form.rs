@@ -61,6 +61,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         cx.checkbox("skip-wrong", "yes", cx.t("잘못된 행은 건너뛰기", "Skip wrong rows")),
         cx.checkbox("allow-past", "yes", cx.t("지난 시각은 바로 발동", "Fire past times at once")),
     ];
+    // The form has no hidden fields.
     let form = cx.post_form("import", &[], cx.t("파일 검사", "Check file")).side_by_side().fields([
         cx.field("file", cx.t("파일", "File"))
             .input(Input::File)
@@ -95,7 +96,7 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
     Page::new(cx.t("가져오기", "Import"), sections).actions([progress, change]).into()
 }
 
-/// Returns the names and prefixes of the topics that the person's API key lists.
+/// Returns the names and prefixes of the topics that the person's API key lists. Empty if it does not restrict topics.
 pub fn allowed_topics(cx: &Cx) -> &[String] {
     cx.signed_in_caller
         .as_ref()
@@ -168,6 +169,7 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
 
 /// Returns a hash of the file and the options, which shows whether they have changed since the dry run.
 pub fn file_and_options_hash(cx: &Cx) -> String {
+    // `ns` and `zone` select the namespace and the time zone.
     let values = OPTION_FIELDS.iter().chain(&["ns", "zone"]).map(|name| cx.param(name).as_bytes());
     hex::encode(cache::hash_parts(values.chain([&cx.uploaded_file.sha256[..]])))
 }

@@ -22,6 +22,7 @@ use report::ImportStage;
 use rows::ImportRows;
 
 pub fn show(cx: &Cx) -> Reply {
+    // There is no result section yet.
     form::page(cx, None)
 }
 
@@ -97,6 +98,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         ImportStage::AwaitingConfirmation | ImportStage::HasInvalidRows => cx.t("검사 결과", "Result of the check"),
     };
     let result = Section::new(title, blocks).actions([progress, Some(download), change]);
+    // `is_result` gives the section the focus.
     Ok(form::page(cx, Some(Section { is_result: true, ..result })))
 }
 
