@@ -4,7 +4,7 @@
 //! connection. So a call that may read much runs in a task of its own ([`spawn_cancellable`]), and its reads have two
 //! limits:
 //!
-//! - After most of the call's time ([`with_time_limit`]), `Read::is_out_of_time` returns true. A list then ends its
+//! - After most of the call's time ([`with_page_deadline`]), `Read::is_out_of_time` returns true. A list then ends its
 //!   page early.
 //! - When the caller has stopped waiting, reads fail. That ends any loop over rows, and frees its thread and snapshot.
 //!

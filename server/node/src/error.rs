@@ -54,7 +54,7 @@ pub enum Error {
     /// A handler found a state that does not allow the call. The call had no effect.
     #[error("{why}")]
     WrongState { why: &'static str },
-    /// Work can be skipped only while its topic is paused.
+    /// The call would skip the triggers of a topic, which is allowed only while that topic is paused.
     #[error("topic {topic} is not paused: run `bosingak topic pause {topic}` first")]
     NotPaused { topic: String },
     /// This node lacks an option that the call needs.
@@ -110,7 +110,8 @@ pub enum Error {
     StaleCursor,
     #[error("the clock of this node is not virtual")]
     ClockNotVirtual,
-    /// The leader's clock has jumped and no majority confirms it, so a time that is relative to now cannot be resolved.
+    /// The leader's clock has jumped and no majority confirms it, so the jump is ignored. A time that is relative to
+    /// now cannot be resolved meanwhile.
     #[error("replicated time is held: {reason}")]
     ClockHeld { reason: String },
     /// Members that run an older release would not understand the command. The call had no effect.

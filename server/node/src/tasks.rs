@@ -39,6 +39,7 @@ pub fn open_node(
         node.queries().serve::<settings_sync::SettingsVersionsQuery>();
         node.queries().serve::<settings_sync::DeleteTopicQuery>();
         pause_sync::register_queries(&node);
+        // The allowance limits how many topics an API key can create.
         peers::topic_allowance::register_queries(&node);
         let responder =
             peers::PeerRequestHandler { node: node.downgrade(), runtime: tokio::runtime::Handle::current() };
@@ -65,7 +66,9 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     let initial_members = node.config().initial_members.clone();
     tasks.extend([
         peers::poll_clocks(node.clone()).boxed(),
+        // Pins are the leaders that an operator has chosen.
         node.cluster().leader_pins.clone().run(node.raft().clone()).boxed(),
+        // The layout is the replica count and the nodes' zones.
         node.cluster().layout.clone().run(node.raft().clone()).boxed(),
         feature_levels::poll_peers(
             node.raft().clone(),
@@ -75,6 +78,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
         )
         .boxed(),
         warnings::exchange_with_peers(node.clone()).boxed(),
+        // Measures whether this node is fit to serve.
         peers::probes::run(node.clone()).boxed(),
         // Logs alarms and raises alerts.
         watch::run(node.clone()).boxed(),

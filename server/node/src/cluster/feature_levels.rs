@@ -61,7 +61,6 @@ impl PeerLevels {
         level: u32,
     ) -> Option<String> {
         let node = member.node;
-        // `FEATURE_LEVEL` is the request that asks a node for the highest level that its build supports.
         let Ok(reply) = FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
             return self.outdated_build_alarm(node);
         };

@@ -20,6 +20,7 @@ pub struct Fitness {
 
 impl Fitness {
     pub(crate) fn new(own_id: u64, timing: &raft::Timing) -> Fitness {
+        // The random number distinguishes this process from the node's previous start.
         let monitor = FitnessMonitor::new(own_id, rand::random(), timing);
         Fitness { own_id, monitor: Arc::new(monitor.into()), own_unfit_cause: watch::Sender::default() }
     }
@@ -28,7 +29,8 @@ impl Fitness {
         self.own_unfit_cause().is_none()
     }
 
-    /// Returns whether this node is unfit, and knows that a healthy majority serves without it.
+    /// Returns whether this node is unfit, and knows that a healthy majority serves without it. A node that is `CutOff`
+    /// gets no response from most nodes, so it cannot know that.
     pub fn is_unfit_while_majority_serves(&self) -> bool {
         self.own_unfit_cause().is_some_and(|cause| cause != UnfitCause::CutOff)
     }
@@ -49,7 +51,7 @@ impl Fitness {
         let _ = self.own_unfit_cause.subscribe().wait_for(Option::is_some).await;
     }
 
-    /// See [`FitnessMonitor::has_bad_connection_to`].
+    /// Returns whether this node's probes of another one keep failing or being late.
     pub fn has_bad_connection_to(&self, node: u64) -> bool {
         self.monitor().has_bad_connection_to(node)
     }

@@ -72,6 +72,7 @@ impl Layout {
 
     /// Keeps the file and the other nodes up to date until dropped.
     pub(crate) async fn run(self, raft: raft::Node<PartitionMachine>) {
+        // The closure runs before each broadcast, and has nothing to do here.
         self.replica_count.run(&raft, || ()).await;
     }
 
@@ -116,6 +117,7 @@ impl From<&Config> for BootstrapOptions {
     fn from(config: &Config) -> BootstrapOptions {
         let mut members: Vec<u64> = config.initial_members.iter().map(|member| member.node).collect();
         members.sort_unstable();
+        // 0 means that no count is configured.
         let replicas = config.initial_replica_count.unwrap_or(0);
         BootstrapOptions { zone: config.zone.clone(), replicas, partitions: config.partition_count, members }
     }

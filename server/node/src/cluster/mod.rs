@@ -2,9 +2,10 @@
 //!
 //! - `queries`: typed reads of a partition or a node. `protocol` has the older requests, which have an opcode.
 //! - `gossip`: values that all nodes store and send to each other.
-//! - `clocks`, `feature_levels`, `reports`: the clock, the build and the key files of each node.
+//! - `clocks`, `feature_levels`: the clock offset and the feature level of each node.
+//! - `reports`: each node's warnings, the hashes of its key files, and the version of its time zone data.
 //! - `fitness`: which nodes are fit to serve. `reachability`: when an unfit node sends its callers elsewhere.
-//! - `drained`, `pins`: the operator's choices of where leaders run.
+//! - `drained`, `pins`: the nodes that an operator has told to avoid leadership, and the leader chosen for a partition.
 //! - `layout`: the number of replicas of each partition, and the zone of each node.
 //! - `pauses`: the newest pauses and resumes that any partition has stored.
 //! - `forward`: connections that carry calls to a leader.

@@ -26,7 +26,7 @@
 //! let total: u64 = node.query_all_partitions(&query, call).await?.into_iter().sum();
 //! ```
 //!
-//! - **Node.** A query runs on this node's replica if that is [complete](Replica::is_complete). Nothing is encoded or
+//! - **Node.** A query runs on this node's replica if that is [usable](Replica::is_usable). Nothing is encoded or
 //!   copied then. Otherwise, and while this node is unfit and a majority serves, it runs on the partition's leader.
 //! - **Lists** with page tokens implement `rpc::pagination::PagedList` instead.
 //! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds

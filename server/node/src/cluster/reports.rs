@@ -66,7 +66,7 @@ impl NodeReports {
         table.tzdb_mismatch_count += u64::from(theirs.tzdb_version != ours.tzdb_version);
         let peer = table.others.entry(node).or_default();
         peer.api_keys_mismatch.record(theirs.api_keys_hash != ours.api_keys_hash, now);
-        // A node without a gift key encrypts nothing.
+        // A node without a gift key, the secret that encrypts the URLs and codes of gifts, encrypts nothing.
         let both_have_key = !theirs.gift_key_hash.is_empty() && !ours.gift_key_hash.is_empty();
         peer.gift_key_mismatch.record(both_have_key && theirs.gift_key_hash != ours.gift_key_hash, now);
         peer.warnings = theirs.warnings;

@@ -49,7 +49,7 @@ impl ReservedTopics {
             return Some(false);
         }
         let businesses = self.cached(namespace).or_else(|| {
-            // A replica is complete if it has received all its data, and is still a member of its group.
+            // A replica is usable if it has received all its data, and is still a member of its group.
             let read_local =
                 |partition: &Partition| businesses_with_records(&partition.complete_replica()?, namespace).ok();
             if !partitions.iter().all(|partition| partition.complete_replica().is_some()) {

@@ -241,6 +241,7 @@ fn gift_link_base(values: &OptionValues) -> Result<String, Error> {
 }
 
 fn parse_namespace(text: &str) -> Option<String> {
+    // The error is discarded, so it needs no field name.
     Violations::collect(|v| v.check_namespace("", text.to_owned())).ok()
 }
 
@@ -283,6 +284,7 @@ fn parse_endpoint(address: &str) -> Option<String> {
 }
 
 fn seller_name(values: &OptionValues) -> Result<String, Error> {
+    // `waiting_room.seller` is the former name of the option.
     let key = if values.text("seller.name")?.trim().is_empty() { "waiting_room.seller" } else { "seller.name" };
     let name = values.text(key)?.trim().to_owned();
     if name.chars().count() > SELLER_CHARS_MAX || name.contains(char::is_control) {

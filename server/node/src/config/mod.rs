@@ -1,5 +1,8 @@
 //! The configuration of a node. Flags override the environment, which overrides the file, which overrides the defaults.
 //! All values are checked once, at startup.
+//!
+//! `options` lists the options, `source` collects their values, and `check` turns those into a [`Config`]. `suggest`
+//! finds similar names for "did you mean" hints.
 
 mod check;
 mod definition;
@@ -79,10 +82,11 @@ pub struct Config {
     pub joins_existing_cluster: bool,
     /// `rebalance.bandwidth`.
     pub rebalance_bytes_per_second: u64,
-    /// `rebalance.peak_per_minute`.
+    /// `rebalance.peak_per_minute`: the number of due triggers that counts as a peak, when replicas should not move.
     pub peak_triggers_per_minute: u64,
     pub listen_client: SocketAddr,
     pub listen_peers: SocketAddr,
+    /// The address that serves metrics and health checks.
     pub listen_admin: SocketAddr,
     /// `listen.advertise_client`.
     pub advertise_client: Option<String>,
@@ -117,7 +121,7 @@ pub struct Config {
     pub log_segment_bytes: u64,
     /// `storage.free_space_min`.
     pub free_space_min_bytes: u64,
-    /// `storage.erase_within`.
+    /// `storage.erase_within`: the time within which erased data is scrubbed from this node's files.
     pub erase_within: Duration,
     /// `proposer.*`.
     pub proposer: ProposerConfig,
@@ -133,7 +137,7 @@ pub struct Config {
     pub api_keys_file: Option<PathBuf>,
     /// `api.anonymous`: callers without a key have full access.
     pub allows_anonymous_access: bool,
-    /// `api.public_namespaces`.
+    /// `api.public_namespaces`: those in which callers need no API key to read products and sales, sign up or log in.
     pub public_namespaces: Vec<String>,
     /// `api.user_calls_per_second`; `None` is unlimited.
     pub user_calls_per_second: Option<NonZeroU32>,
@@ -143,6 +147,7 @@ pub struct Config {
     /// `api.allowed_origins`, as browsers send them.
     pub allowed_origins: Vec<String>,
     pub console_enabled: bool,
+    /// `console.commerce`.
     pub console_commerce: bool,
     /// `seller.name`; empty if it is unset.
     pub seller_name: String,
@@ -165,12 +170,14 @@ pub struct Config {
     /// `gift.key_file`; `None` disables gifts on this node.
     pub gift_key_file: Option<PathBuf>,
     pub gift_link_base: String,
+    /// `gift.kakao_directory`: the file that maps Kakao messenger ids to addresses.
     pub gift_kakao_directory: Option<PathBuf>,
     pub gift_id_length_min: usize,
     pub time_zone_database: Option<PathBuf>,
-    /// `gift.prepare_from`; 0 is never.
+    /// `gift.prepare_from`: the number of gifts due in one minute in a partition from which they are prepared; 0 is
+    /// never.
     pub gift_prepare_threshold: u64,
-    /// `gift.page_rate`; `None` is unlimited.
+    /// `gift.page_rate`, for each client; `None` is unlimited.
     pub gift_page_rate: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
     pub event_heartbeat: Duration,
@@ -181,6 +188,7 @@ pub struct Config {
     /// `canary.interval`; `None` is never.
     pub canary_interval: Option<Duration>,
     pub alerts_namespace: Option<String>,
+    /// The delay after its due time beyond which a trigger counts as late.
     pub late_bound: Duration,
     /// How long a topic without a target may wait for its executors: five minutes, or `late.bound` if that is set.
     pub default_lateness_target: Duration,

@@ -7,7 +7,7 @@ use super::{Error, OptionValues, units};
 const MIB: u64 = 1 << 20;
 /// The least default for the cache, and for the write buffers.
 const DEFAULT_BYTES_MIN: u64 = 128 * MIB;
-/// Larger write buffers would not be used, because a partition flushes at each checkpoint.
+/// Larger write buffers would not be used, because a partition flushes them regularly in order to purge its log.
 const WRITE_BUFFER_DEFAULT_MAX: u64 = 4096 * MIB;
 
 /// The resources of a machine, or of a container.

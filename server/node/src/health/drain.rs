@@ -93,7 +93,8 @@ fn report_of(survey: &Survey, node: u64) -> Option<&HealthReport> {
     survey.get(&node)?.as_ref().ok()
 }
 
-/// Returns a node's replica if it is a running voter. One that has just started may not know that yet.
+/// Returns a node's replica if it is a running voter. One that has just started may not know that yet, so a replica
+/// that is catching up counts too. Only such a replica has `entries_behind`.
 fn voting_replica(survey: &Survey, node: u64, partition: u32) -> Option<&ReplicaReport> {
     report_of(survey, node)?
         .replica(partition)

@@ -74,6 +74,7 @@ async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<
 }
 
 async fn identify(node: &Node, member: &raft::Member) -> Result<NodeIdentity, Status> {
+    // A member's `endpoint` is the address of its client port.
     let channel = node.forwarder().channel(&member.endpoint)?;
     let answer = forward::send_once(channel, IDENTIFY_PATH, forward::mark_as_forwarded(Bytes::new())).await?;
     prost::Message::decode(answer)

@@ -1,4 +1,5 @@
-//! Reports the gifts and orders that need manual review, in alarms and metrics.
+//! Reports the gifts and orders that need manual review, in alarms and metrics. There are two *lists* of such records:
+//! one of gifts, and one of orders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! The health of the cluster: `report` collects it from all nodes, and `alarms`, `warnings` and `drain` evaluate it.
 //!
+//! - `drain` checks that the partitions keep committing without a node.
+//! - `placement` warns about badly placed replicas, and `initial_members` about nodes that could bootstrap a second
+//!   cluster. `topic_limits` raises the alarm for limits that can stall a topic while a partition has no leader.
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
 //! - `manual_review` counts the gifts and orders that need manual review.

@@ -15,9 +15,9 @@ pub fn warnings(node: &Node, survey: &Survey) -> Vec<String> {
     layout_warnings(node.cluster().layout.replicas_per_partition(), &voters, &zone_by_node)
 }
 
-/// `replicas` is the wanted number of replicas per partition. `voters` has the voting nodes of each partition, and is
-/// empty for one whose members are unknown. `zone_by_node` has every member, with `None` if its zone is unknown, and
-/// `""` if it has none.
+/// `replicas` is the wanted number of replicas per partition, or `None` if every node has every partition. `voters` has
+/// the voting nodes of each partition, and is empty for one whose members are unknown. `zone_by_node` has every member,
+/// with `None` if its zone is unknown, and `""` if it has none.
 fn layout_warnings(
     replicas: Option<u32>,
     voters: &[Vec<u64>],

@@ -49,13 +49,14 @@ pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<String> {
     all_warnings
 }
 
-/// Logs the warnings that have started or ended.
+/// Logs the warnings that have started or ended. An *episode* is the time for which one warning lasts.
 pub(super) fn log_changes(changes: EpisodeChanges) {
     changes.started.into_iter().for_each(|text| tracing::warn!("{text}"));
     changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
 }
 
-/// Returns the warnings about drained nodes, from the health reports of all nodes.
+/// Returns the warnings about drained nodes, which an operator has told to avoid leadership. `survey` has the health
+/// reports of all nodes.
 pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
     let drained = survey.iter().filter(|(_, report)| report.as_ref().is_ok_and(|report| report.drained));
     drained

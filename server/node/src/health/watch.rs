@@ -47,7 +47,7 @@ pub async fn run(node: Node) {
         // A node that has not yet joined the cluster cannot send alerts.
         let is_alerting = node.config().alerts_namespace.is_some() && !node.raft().members().is_empty();
         let lasting = alerted_alarms.update(if is_alerting { &alarms } else { &[] }, now).started;
-        // Alarms that differ only in numbers are one kind of alert.
+        // Alerts are rate-limited by kind. Alarms that differ only in numbers are one kind.
         let kinds: BTreeMap<_, _> = lasting.iter().map(|text| (text.replace(char::is_numeric, ""), text)).collect();
         kinds.iter().for_each(|(kind, text)| crate::alerts::raise(kind, text));
     }

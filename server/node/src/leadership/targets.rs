@@ -18,6 +18,7 @@ use crate::metrics::lateness::is_first_attempt;
 fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
     Some(match topic {
         _ if settings.lateness_target_ms > 0 => Delay::from_millis(settings.lateness_target_ms),
+        // `bosingak.internal` has the state changes of businesses that the node runs itself.
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
         domain::series::TIMER_TOPIC | ALERT_TOPIC => Delay::from_secs(60),
         _ if topic.starts_with("gift.") || topic.starts_with("notify.") => Delay::from_secs(60),

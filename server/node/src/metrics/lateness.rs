@@ -25,6 +25,7 @@ impl Default for LatenessHistogram {
 
 impl LatenessHistogram {
     /// Counts triggers that were dispatched at `now`. Only first attempts count, because retries are late on purpose.
+    /// An attempt that was taken back from an executor and is delivered again does not count twice.
     pub fn add(&mut self, now: Timestamp, deliveries: &[Delivery]) {
         for delivery in
             deliveries.iter().filter(|delivery| is_first_attempt(delivery) && delivery.previous_delivery_time.is_none())
@@ -49,7 +50,7 @@ fn bucket(late_ms: u64) -> usize {
     BUCKET_BOUNDS_MS.partition_point(|bound| u64::from(*bound) < late_ms)
 }
 
-/// Returns how long `now` is after `due`.
+/// Returns how long `now` is after `due`, or zero if it is earlier.
 pub fn lateness(now: Timestamp, due: Timestamp) -> Duration {
     Duration::from_millis(now.since(due).as_millis())
 }

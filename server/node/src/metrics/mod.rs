@@ -233,6 +233,7 @@ pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
         if !is_first_attempt(delivery) {
             redeliveries += 1;
         } else if delivery.previous_delivery_time.is_none() {
+            // An attempt that was taken back and is delivered again counts only the first time.
             lateness_histogram.record(lateness(now, delivery.row.position.due));
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! bootstrapping (an initial member) --+
-//!                                     +--> running --> leaving --> stopping
+//!                                     +--> running --> shutdown begun --> stopping
 //! joining (an empty, added node) -----+
 //! ```
 

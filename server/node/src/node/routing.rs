@@ -120,7 +120,7 @@ impl Node {
         decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
     }
 
-    /// Boxes `Fitness::await_leader_response`, which would otherwise be compiled into every call.
+    /// Boxes `Fitness::await_unless_leader_lost`, which would otherwise be compiled into every call.
     fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
         self.fitness().await_leader_response(partition, response).boxed()
     }
@@ -138,6 +138,8 @@ impl Node {
     ) -> EncodedResponse<'a> {
         Box::pin(async move {
             crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
+            // `try_call` returns `None` if the other node has not started the call and never will, so it is safe to
+            // send again.
             if let Some(stream) = self.forwarder().stream_or_start_opening(endpoint)
                 && let Some(result) = stream.call(call.to_forwarded_call(path, request.clone())).await
             {

@@ -89,6 +89,7 @@ fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> 
 
 fn first_waiting_in_store(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
+    // `usize::MAX`: the scan has no limit in bytes.
     let due_rows = partition
         .local_replica()?
         .read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, SCANNED_ROWS_MAX, usize::MAX));

@@ -63,6 +63,7 @@ impl Partition {
         require_feature_level(self, B::FEATURE_LEVEL)?;
         let wrapped = wrap_business_command::<B>(namespace, &command);
         let extra_triggers = B::extra_trigger_count(&command);
+        // An internal proposal skips the check for free disk space.
         let answer = self.proposer().propose_internal_with_extra_triggers(wrapped, extra_triggers)?.wait().await?;
         decode_business_reply(answer.into_result(self.number()))?
             .decode_business_answer::<B>()

@@ -24,8 +24,8 @@ impl Deref for Replica {
 }
 
 impl Partition {
-    /// Returns the replica on this node, if there is an open one. It may lack rows: see [`Replica::is_complete`]. To
-    /// read a partition wherever it is, use `Node::query_partition`.
+    /// Returns the replica on this node, if there is an open one. It may lack rows: see [`Replica::is_usable`]. To read
+    /// a partition wherever it is, use `Node::query_partition`.
     pub fn local_replica(&self) -> Option<Replica> {
         self.0.raft_group.store().map(|_| Replica(self.clone()))
     }
@@ -41,7 +41,7 @@ impl Partition {
         self.replica_if_leader().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader_error())
     }
 
-    /// Returns the replica on this node, if it is open and [complete](Replica::is_complete).
+    /// Returns the replica on this node, if it is open and [usable](Replica::is_usable).
     pub fn complete_replica(&self) -> Option<Replica> {
         self.local_replica().filter(Replica::is_complete)
     }

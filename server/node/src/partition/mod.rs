@@ -1,7 +1,12 @@
 //! One partition as this node sees it: its Raft group, its command queue and its terms as leader.
 //!
 //! Every node has a [`Partition`] for each partition, but that type gives no access to rows. Only a [`Replica`] reads
-//! rows, the state machine's published state and the wheel, and a node has one only for some partitions.
+//! rows, the wheel and the *published state*: what the state machine keeps in memory for readers, such as its topics
+//! and watermark. A node has a `Replica` only for some partitions.
+//!
+//! - `local` defines `Replica`, and `reads` has its reads. `triggers` converts stored triggers for clients.
+//! - `commands` proposes commands. `term` runs the leader's tasks.
+//! - `backlog` measures the triggers that wait for delivery. `blocked` finds those that have been blocked longest.
 
 pub mod backlog;
 mod blocked;
@@ -64,6 +69,7 @@ struct Shared {
     partition_count: u32,
     /// The delay after which a trigger counts as late.
     late_bound: Duration,
+    /// How long a topic without its own target may wait for its executors.
     default_lateness_target: Duration,
     late_triggers: LateTriggers,
     activity: ActivityHistory,
@@ -73,6 +79,7 @@ struct Shared {
     responding_members: Mutex<Vec<u64>>,
     /// The feature level that all members have reported to support.
     common_feature_level: CommonFeatureLevel,
+    /// Where the next scan of each topic's blocked lane starts.
     blocked_scan_cursors: blocked::ScanCursors,
 }
 

@@ -79,8 +79,8 @@ impl Partition {
         }
     }
 
-    /// Runs a built-in executor for `topic` whenever this node leads, until dropped. See
-    /// [`internal_executor::serve_topic`].
+    /// Runs a built-in executor for `topic` whenever this node leads, until dropped. `handler` gets a trigger's
+    /// namespace, id and payload. See [`internal_executor::serve_topic`].
     pub async fn run_built_in_executor<F: Future<Output = WorkResult>>(
         &self,
         topic: &'static str,

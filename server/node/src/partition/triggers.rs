@@ -65,7 +65,9 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         depends_on: dependencies.iter().map(|dependency| dependency.id.clone()).collect(),
         ignore_failed_dependencies: links.ignore_failed_dependencies,
         parent: links.parent,
+        // `former_parent` is the parent of a child that has ended.
         former_parent: Some(view.former_parent).filter(|id| !id.is_empty()),
+        // Unlike its current generation, a parent's first one stays the same until it ends.
         first_generation: links.children.is_some().then_some(links.first_generation),
         children: links.children.map(|children| v1::Children { wait_for_dead_letters: children.wait_for_dead_letters }),
         concurrency: links.concurrency.map(|rule| v1::Concurrency {

@@ -1,5 +1,13 @@
-//! Answers the requests that other nodes send outside Raft. Polls their clocks, their drain state, and the ages of
-//! their canaries (end-to-end test triggers). `cluster::protocol` lists the requests.
+//! Answers the requests that other nodes send outside Raft. Polls their clocks, whether they are drained (avoid
+//! leadership), and their canary ages: the time since the newest completed canary was due. `cluster::protocol` lists
+//! the requests.
+//!
+//! - `settings_sync` and `pause_sync` copy settings and pauses between partitions.
+//! - `probes` measures which nodes are fit to serve.
+//! - `read_index` lets a follower read every acknowledged write.
+//! - `series_revision` reads a version of a series that also counts its pauses and resumes.
+//! - `shares` moves the partitions' shares of a topic's limits.
+//! - `topic_allowance` limits the number of topics that a restricted API key can create.
 
 pub mod pause_sync;
 pub mod probes;

@@ -87,6 +87,7 @@ pub async fn compare_with_peers(node: &Node, timeout: Duration) {
     let members = node.raft().members();
     let digest = pauses.digest();
     let others = members.iter().map(|member| member.node).filter(|id| *id != node.raft().id());
+    // A query to a node must name a partition, which this one ignores.
     let requests = others.map(|id| async move {
         let answer = tokio::time::timeout(
             timeout,
@@ -169,6 +170,7 @@ async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(
 
 /// Returns the newest pause or resume that this node knows of, of a topic or else of the namespace if `topic` is empty.
 pub fn newest_pause(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
+    // This is the local replica of partition 0.
     let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
         let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, namespace))?;

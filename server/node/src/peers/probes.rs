@@ -41,6 +41,7 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
         });
         // Candidacy is whether this node is fit to become a leader.
         raft.set_candidacy(node.fitness().monitor().candidacy());
+        // To save work, a node that has nothing to report probes only in every second round.
         let skips_probes = node.fitness().monitor().skips_probes();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {
             probes.spawn(probe_peer_port(node.clone(), member.node, round, timeout));

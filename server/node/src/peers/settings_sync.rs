@@ -107,6 +107,7 @@ impl SettingsChange {
         let Some(leader) = partition.leader() else { return };
         let raft = node.raft();
         let number = partition.number();
+        // These two are requests between nodes with opcodes of their own. A deletion is a typed query.
         let sent = match change {
             SettingsChange::Topic(command) => {
                 SET_TOPIC.ask(raft, leader, &PartitionCommand(number, command), QUERY_TIMEOUT).await

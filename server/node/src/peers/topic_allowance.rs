@@ -135,6 +135,7 @@ async fn send_claim(
     names: Vec<String>,
 ) -> Result<ClaimResult, Error> {
     let claim = TopicClaim { patterns, names };
+    // A node query always names a partition, which this one ignores.
     let partition_zero = node.partition(0)?;
     let own_id = node.raft().id();
     let leader = partition_zero.leader();

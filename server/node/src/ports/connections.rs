@@ -28,6 +28,7 @@ const EVICTION_WAIT: Duration = Duration::from_millis(100);
 pub struct Port {
     pub limits: PortLimits,
     connections_max: AtomicUsize,
+    /// The memory for request bodies, which `limits.body_budget` sets.
     pub(super) body_budget: Arc<BodyBudget>,
     anonymous_max: usize,
     /// One permit, or *slot*, for each connection that may be open.
@@ -46,7 +47,7 @@ struct ConnectionTable {
     anonymous: BTreeMap<u64, Arc<Connection>>,
     next_position: u64,
     /// The other connections, by the order in which they would lose their protection. The key is whether the caller is
-    /// *essential* (a node, an executor or an operator), and the connection's position.
+    /// *essential* (a node, an executor or an operator), and the connection's `recency`.
     protected: BTreeMap<(bool, u64), Arc<Connection>>,
 }
 

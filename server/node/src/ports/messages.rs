@@ -124,6 +124,7 @@ impl MessageSplitter {
             message = self.decompress(&message[GRPC_PREFIX_BYTES..], meter)?;
         }
         if let Some(method) = self.method {
+            // `method.request` is the name of the request's message type.
             meter.charge_decoded_bytes(check_list_limits(method.request, &message[GRPC_PREFIX_BYTES..])?)?;
         }
         Ok(Some(message))

@@ -150,6 +150,7 @@ impl BodyMeter {
         }
         let mut state = self.0.state.lock();
         let room = self.0.body_budget().request_bytes_max().saturating_sub(state.budgeted_bytes);
+        // 0 of these bytes belong to the body itself.
         let charged = self.0.charge(&mut state, bytes.min(room), 0);
         drop(state);
         charged.map_err(|rejection| self.record_rejection(rejection))

@@ -58,6 +58,7 @@ pub enum CallerTrust {
 pub enum PortLimit {
     Connections,
     AnonymousConnections,
+    /// The memory of all anonymous callers together.
     AnonymousBudget,
     FirstByteTimeout,
     IdleTimeout,
@@ -65,6 +66,7 @@ pub enum PortLimit {
     HeadSize,
     BodyTimeout,
     AnonymousBodySize,
+    /// The memory of all request bodies together.
     BodyBudget,
 }
 

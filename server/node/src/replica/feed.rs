@@ -315,6 +315,7 @@ impl PublishedState {
     /// Finishes a split of the wheel whose rows have been counted.
     pub(crate) fn finish_split(self: &Arc<Self>, split_task: SplitTask, counts: DueCounts, store: &raft::Store) {
         let mut state = self.lock();
+        // `drift` lists the differences between the wheel and the rows. `None`: the wheel was rebuilt meanwhile.
         let Some(drift) = state.due_tracker.finish_split(split_task, counts) else { return };
         if !drift.0.is_empty() {
             tracing::error!(partition = self.partition, split = ?split_task.slot, ?drift, "the wheel's counts did not match the rows");
@@ -354,6 +355,7 @@ impl LockedState {
 
     fn record_entry(&mut self, applied: Applied) -> AppliedEntry {
         let index = applied.index;
+        // The closure is called for each changed trigger or record whose watchers must be notified.
         self.due_tracker.handle_entry(applied, |namespace, id| {
             // Ids with a space belong to business records, which have their own watchers.
             if !id.contains(' ') {

@@ -1,4 +1,7 @@
 //! Adapts the scheduler's state machine, with all business domains, to Raft and RocksDB.
+//!
+//! Apply buffers its writes in an [`Overlay`]. Once they are stored, the [`PublishedState`] shows readers what was
+//! applied.
 
 use std::ops::ControlFlow;
 use std::panic::{AssertUnwindSafe, catch_unwind};

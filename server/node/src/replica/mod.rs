@@ -1,5 +1,14 @@
-//! The replica of a partition on any node. `machine` applies log entries, and the `PublishedState` in `feed` makes the
-//! results available to the rest of the node.
+//! The replica of a partition on any node.
+//!
+//! - `machine` applies log entries, and `feed` publishes the results to the rest of the node.
+//! - `dispatcher_queue` holds applied entries for the leader's dispatcher.
+//! - `change_buffer` keeps recent changes for clients' streams of trigger events.
+//! - `record_watchers` wakes the tasks that wait for a change of one record or trigger.
+//! - `namespaces` keeps the settings and pending counts of namespaces in memory.
+//! - `recount` reads due times from the rows, to split a coarse slot of the timing wheel.
+//! - `disk` rejects writes when the disk is nearly full.
+//! - `routing` maps a trigger's id to its partition.
+//! - `canary_topic` identifies the topic of the canaries, which counts and lists leave out.
 
 pub(crate) mod canary_topic;
 pub mod change_buffer;

@@ -100,6 +100,7 @@ impl NamespaceView {
         for effect in applied.iter().flat_map(|entry| &entry.effects) {
             match effect {
                 Effect::Inserted { lane, .. } => counts.add(*lane, 1),
+                // A row leaves its lane before it fires (`Removed`) or afterwards (`Ended`).
                 Effect::Removed { lane, .. } | Effect::Ended { lane, .. } => counts.add(*lane, -1),
                 Effect::NamespaceChanged(row) => self.update_from_row(row),
                 _ => {}

@@ -13,7 +13,7 @@ pub struct RecountRequest {
     /// The state of the replica that receives the result.
     pub published_state: Arc<PublishedState>,
     pub split_task: SplitTask,
-    /// The rows as they were when the split began.
+    /// A read view of the rows as they were when the split began.
     pub snapshot: raft::Snapshot,
     /// The current rows, for further splits.
     pub store: raft::Store,

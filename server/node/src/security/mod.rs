@@ -1,4 +1,5 @@
-//! Keys and certificates: API keys, TLS, the keys that encrypt payloads and gift codes, and their checks at startup.
+//! Keys and certificates: API keys, TLS, the keys that encrypt payloads, and the gift key ([`vault`]). [`preflight`]
+//! checks them at startup.
 
 pub mod api_keys;
 pub mod payload_keys;

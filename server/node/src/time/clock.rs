@@ -196,7 +196,7 @@ pub async fn sleep_until_or_forever(at: Option<tokio::time::Instant>) {
     }
 }
 
-/// Converts a duration to whole milliseconds, rounded down.
+/// Converts a duration to a [`Delay`], the scheduler's duration in whole milliseconds. It rounds down.
 pub(crate) fn duration_to_delay(duration: Duration) -> Delay {
     Delay::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }

@@ -239,6 +239,7 @@ impl TimeZones {
             upper.trim_start_matches("GMT").trim_start_matches("UTC"),
             "+9" | "+09" | "+9:00" | "+09:00" | "+0900"
         ) {
+            // The default zone is Asia/Seoul, which has this offset.
             return suggest(input::time::DEFAULT_ZONE);
         }
         // Do not guess for short texts, which are close to many names, or for offsets. The name closest to an offset

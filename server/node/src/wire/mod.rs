@@ -1,4 +1,7 @@
 //! Conversions to and from the protocol's types that all services share: errors, timestamps, durations and receipts.
+//!
+//! `reasons` lists why a call can fail, `retry` decides whether it may be sent again, and `status` converts errors to
+//! gRPC statuses. `trace` handles the W3C trace context, and `views` turns the scheduler's types into responses.
 
 mod reasons;
 mod retry;

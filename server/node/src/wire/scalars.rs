@@ -28,7 +28,8 @@ pub fn timestamp_from_proto(violations: &mut Violations, field: &str, given: &pr
     Timestamp::from_millis(seconds * 1_000 + (given.nanos as u64).div_ceil(1_000_000))
 }
 
-/// Resolves a local time of a request. Returns its timestamp in milliseconds, and the form in which it is stored.
+/// Resolves a local time of a request. Returns its timestamp in milliseconds, and the form in which it is stored. Its
+/// `policy` handles a time that a clock change skips or repeats.
 pub fn local_time_from_proto(
     violations: &mut Violations,
     field: &str,

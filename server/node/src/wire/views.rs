@@ -34,6 +34,7 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
     }
 }
 
+/// Converts the counts of a parent's children. `closed` means that the caller has scheduled all of them.
 pub fn child_counts_to_proto(counts: ChildCounts) -> v1::ChildCounts {
     let ChildCounts { closed, pending, completed, failed, cancelled } = counts;
     v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
@@ -78,6 +79,7 @@ pub fn local_time_to_proto(local: command::LocalTime) -> v1::LocalTime {
     v1::LocalTime {
         date_time: local.date_time,
         time_zone: local.zone,
+        // The policy resolves a local time that a clock change skips or repeats.
         policy: i32::try_from(local.policy).unwrap_or_default(),
         tzdb_version: local.tzdb_version,
     }

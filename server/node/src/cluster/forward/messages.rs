@@ -61,6 +61,7 @@ impl ForwardedReply {
             Ok(response) => ForwardedReply { id, response, ..ForwardedReply::default() },
             Err(error) => ForwardedReply {
                 id,
+                // `Remote` wraps an existing gRPC status.
                 error: Some(status::to_status_message(Error::Remote(Box::new(error)))),
                 ..ForwardedReply::default()
             },

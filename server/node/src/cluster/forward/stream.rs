@@ -92,6 +92,7 @@ impl CallStream {
             let mut state = self.state.lock();
             if state.phase != StreamPhase::Open
                 || state.waiting_callers.len() >= CALLS_IN_FLIGHT_MAX
+                // Only responses can be split into chunks.
                 || item.request.len() > PART_BYTES_MAX
             {
                 return None;

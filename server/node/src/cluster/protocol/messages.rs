@@ -158,7 +158,7 @@ pub struct QuotaReport {
     pub namespaces: Vec<NamespaceUse>,
 }
 
-/// The `count` schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
+/// The schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
 #[derive(Clone, PartialEq, Message)]
 pub struct NamespaceUse {
     #[prost(string, tag = "1")]

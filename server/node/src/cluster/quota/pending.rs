@@ -1,5 +1,6 @@
-//! Counts the pending triggers of a namespace in all partitions, for its quota `pending_max`. A *reservation* is the
-//! part of the quota that a call occupies until its command has a reply.
+//! Counts the *pending* triggers of a namespace in all partitions, for its quota `pending_max`: those that have not
+//! ended, without dead letters. A *reservation* is the part of the quota that a call occupies until its command has a
+//! reply.
 //!
 //! Near the limit, every call waits until the other leaders have reported their counts and reservations. Further from
 //! the limit, only the replicas on this node are counted for every call. The counts of the other partitions come from
@@ -49,6 +50,7 @@ impl Query for PendingCountQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        // The count is `None` if this node no longer has a replica.
         replica.pending_trigger_count(&self.namespace).ok_or_else(|| replica.not_leader_error())
     }
 }
@@ -201,6 +203,7 @@ async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
     let mut answers = Vec::new();
     for leader in leaders {
         let query = LeaderUsageQuery { namespace: check.namespace.to_owned() };
+        // A node query always names a partition, which this one ignores.
         let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.partition, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });
     }

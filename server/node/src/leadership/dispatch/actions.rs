@@ -45,9 +45,10 @@ impl DispatchLoop {
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
-            // node. Three kinds are unsafe there, and are dropped once the term has ended. An abort or a withdrawal may
-            // rely on its trigger being undelivered, but the next dispatcher may have delivered it. `SetShare` may give
-            // away a share that the next dispatcher uses.
+            // node. Three kinds are unsafe there, and are dropped once the term has ended. An abort, or a withdrawal
+            // (which applies a business command in place of fired work), may rely on its trigger being undelivered, but
+            // the next dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher
+            // uses.
             Action::Propose { command, .. }
                 if (matches!(command, Kind::Abort(_) | Kind::SetShare(_))
                     || Withdrawal::is_withdrawal_command(&command))

@@ -1,5 +1,6 @@
 //! Passes the events of streams and calls to the dispatcher, and answers the calls that wait for the results of the
-//! outcomes that they reported. A *session* is the dispatcher's state for one executor's stream or poll.
+//! outcomes that they reported. A *session* is the dispatcher's state for one executor's stream or poll. A [`Hello`]
+//! opens it, and a [`Welcome`] is the response. The `driver` wraps the dispatcher, and passes it applied entries.
 
 use std::sync::Arc;
 use std::time::Instant;

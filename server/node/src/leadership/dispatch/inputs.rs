@@ -1,4 +1,5 @@
-//! The inputs of a dispatcher: applied entries, the results of its proposals, and events from sessions and calls.
+//! The inputs of a dispatcher: applied entries, the results of its proposals, and events from executors' streams and
+//! from calls.
 
 use std::pin::Pin;
 

@@ -113,7 +113,7 @@ pub enum DispatchEvent {
     /// Requests reports on this partition's shares of topic limits. With `all`, the reply comes at once and has every
     /// report. Otherwise it has the next reports that change.
     ShareReports { all: bool, reply: oneshot::Sender<ShareReports> },
-    /// The coordinator changes shares of topic limits.
+    /// The coordinator, which runs on the leader of partition 0, changes shares of topic limits.
     ShareAssignments(Vec<Assignment>),
     /// Asks which of these rows are in flight.
     DeliveryStates {
@@ -143,7 +143,7 @@ pub struct DeliveryState {
 /// The response to [`DispatchEvent::ShareReports`].
 pub struct ShareReports {
     pub reports: Vec<Report>,
-    /// When a share or a report may change without an event.
+    /// The time on the node's monotonic clock at which a share or a report may change without an event.
     pub next_change: Option<Uptime>,
 }
 

@@ -13,6 +13,10 @@
 //!
 //! A **session** is an executor's stream. A **poll** is one call for work, which has a session only while it is served.
 //! A **verdict** is the response to an outcome that an executor has reported.
+//!
+//! Four modules serve polls: `take` leases work to one, `waiting_polls` queues those that wait, `waiters` hands them
+//! new work, and `pollers` remembers their workers between calls. A topic's **readiness** is whether it has work to
+//! deliver.
 
 mod actions;
 mod events;
@@ -145,6 +149,7 @@ impl DispatchLoop {
             poll_rows_max: 1_024,
             ..Config::default()
         };
+        // `Duration::ZERO` is the time elapsed since `started_at`.
         let driver = Driver::new(config, context.term, now(&context.clock), Duration::ZERO);
         DispatchLoop {
             context,
@@ -213,6 +218,7 @@ impl DispatchLoop {
             let has_more_work = std::mem::take(&mut self.has_more_work);
             self.report_shares();
             for reply in std::mem::take(&mut self.status_requests) {
+                // The argument is whether proposals are still in flight.
                 let _ = reply.send(self.status(!inputs.decisions.is_empty()));
             }
             let wake = self.driver.dispatcher.next_wake().into_iter().chain(readiness_changes_at).min();
@@ -278,6 +284,7 @@ impl DispatchLoop {
         }
         self.has_more_work = self.poll_dispatcher()?;
         for mut action in std::mem::take(&mut self.actions) {
+            // A delivery that cannot be decrypted becomes a failure, which the dispatcher must propose.
             self.has_more_work |= self.decrypt_deliveries(&mut action);
             self.perform(action, decisions, taken.as_deref_mut());
         }

@@ -83,6 +83,7 @@ impl DispatchLoop {
                 let now = self.now().uptime;
                 let until = yields_until.unwrap_or(now.after(YIELD_FOR));
                 let may_yield = now < until && !self.context.clock.node_clock().is_virtual();
+                // `hello` names the poll's executor, topics and limits.
                 if let Some((hello, poll)) = self.choose_poll(&waiter, polls, may_yield) {
                     let _ = poll.send(Wakeup::Served(self.take_work(hello, decisions)?));
                     (readiness, changes_at) = self.readiness_for(&waiter);

@@ -359,6 +359,7 @@ impl Proposer {
         batch: Vec<QueuedCommands<ReplyTo>>,
         in_flight_count: &Arc<AtomicUsize>,
     ) {
+        // `false`: the term is not new, so this does nothing unless the process has just resumed after a freeze.
         if let Err(error) = self.propose_missed_pauses(term, false).await {
             return self.reject(batch, error).await;
         }

@@ -29,6 +29,7 @@ impl SharedRounds {
     /// Runs the rounds until `runtime` ends. It should be the runtime of the Raft groups' main tasks, so that all
     /// entries of a round reach their groups before the first is sent.
     pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
+        // After a round with at least this many calls, the next one waits briefly for more.
         let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS));
         let rounds =
             Arc::new(SharedRounds { state, started_at: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
@@ -81,6 +82,7 @@ impl SharedRounds {
         self.state.lock().allows_deferral(now)
     }
 
+    /// Lets the successes in this proposer's queue wait until the deferral ends.
     pub(super) fn defer(&self, proposer: &Proposer) {
         self.update_and_wake(|rounds, now| rounds.defer(now, proposer.clone()));
     }

@@ -17,6 +17,9 @@
 //! A caller sends `authorization: Bearer ID.SECRET`. Secrets have 256 random bits, so a plain hash protects them. The
 //! file must still be kept secret: a caller with one of its `node_secrets` is treated as a node, and may call every
 //! method. The file is reloaded when it changes. An invalid file is logged and ignored.
+//!
+//! `denials` implements the field `deny`, and `scope` the fields `namespaces` and `topics`. `topic_scopes` looks up the
+//! keys that are limited to topics. `sign_in` signs the console's session cookies.
 
 mod denials;
 pub mod roles;

@@ -111,8 +111,8 @@ fn roles_of_undeclared_method(path: &str) -> Option<&'static [Role]> {
     methods.iter().find(|(name, _)| *name == method).map(|(_, roles)| *roles)
 }
 
-/// Returns whether a key with `namespaces` may call a method. Such a method checks the caller's namespaces itself, or
-/// reveals nothing about any namespace.
+/// Returns whether an API key that is limited to certain namespaces may call a method. Such a method checks the
+/// caller's namespaces itself, or reveals nothing about any namespace.
 pub fn allows_namespace_limited_key(path: &str) -> bool {
     const HANDWRITTEN_METHODS: &[&str] = &[
         "BatchSchedule",

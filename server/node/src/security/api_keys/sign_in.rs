@@ -8,7 +8,10 @@ use sha2::Sha256;
 use super::{ApiKey, ApiKeys, KeyFile};
 
 impl ApiKeys {
-    /// Signs `text` for a key. The signature reveals no secret.
+    /// Signs `text` for a key. The signature reveals no secret. Returns `None` if the node has no key file.
+    ///
+    /// All nodes share the file's `node_secrets`. The first one signs and any one verifies, so that they can be
+    /// rotated.
     pub fn sign(&self, key: &ApiKey, text: &str) -> Option<String> {
         let file = self.current_file()?;
         Some(hex::encode(signer(file.node_secrets.first()?, key, text)?.finalize().into_bytes()))

@@ -19,6 +19,8 @@ use super::vault::{DecryptError, Vault};
 #[derive(Clone)]
 pub struct PayloadKey {
     namespace: Arc<str>,
+    /// Encrypts and hashes with this key. The list of strings in each call binds the result to a purpose and to the
+    /// namespace.
     vault: Vault,
     hash: Bytes,
 }
@@ -26,6 +28,7 @@ pub struct PayloadKey {
 impl PayloadKey {
     fn new(namespace: &str, key: [u8; 32]) -> PayloadKey {
         let vault = Vault::new(key);
+        // The hashed text is empty, because this hash identifies only the key.
         PayloadKey { namespace: namespace.into(), hash: vault.keyed_hash(&["payload key", namespace], ""), vault }
     }
 

@@ -1,4 +1,6 @@
 //! TLS on the ports of a node and on its connections to other nodes. See docs/operations/tls.md.
+//!
+//! `certificates` builds the TLS configurations, and `watched` rebuilds them when their files change.
 
 mod certificates;
 mod watched;

@@ -54,6 +54,7 @@ pub fn to_status_message(error: Error) -> pb::Status {
     };
     let message = error_limits::shorten(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
     let mut details = ErrorDetails::default();
+    // Only retryable errors have a delay. The horizon, for how long retries may be needed, is not sent.
     if let Some((_, delay)) = error.retry_horizon_and_delay() {
         details.push("google.rpc.RetryInfo", &pb::RetryInfo { retry_delay: delay.try_into().ok() });
     }
@@ -229,10 +230,12 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
             details.add_metadata("found", refusal.current_version);
             Reason::VersionMismatch
         }
+        // This link is the secret URL of a gift, not a link between triggers.
         DomainReason::StaleLink => {
             details.add_metadata("what", refusal.field);
             Reason::StaleLink
         }
+        // The command's triggers did not fit into its log entry or the partition.
         DomainReason::NoRoomForTriggers => Reason::Overloaded,
         DomainReason::TerminalNotAuthenticated => Reason::TerminalNotAuthenticated,
         DomainReason::TerminalLocked => {
@@ -271,6 +274,7 @@ fn describe_rejection(partition: u32, refusal: Refusal, details: &mut ErrorDetai
             details.add_metadata("window_ms", window_ms);
             Reason::RequestTooOld
         }
+        // This horizon is the latest due time that is accepted.
         Refusal::BeyondHorizon { due, horizon } => {
             details.add_metadata("due_ms", due.as_millis());
             details.add_metadata("horizon_ms", horizon.as_millis());
