@@ -42,6 +42,7 @@ pub(crate) fn days_left(now: Timestamp, expires_at: Timestamp, zone: &TimeZone) 
     today.until(last_valid_day).map_or(0, |span| span.get_days())
 }
 
+/// Formats a time in `zone` and in Korean time. If `is_deadline`, midnight is shown as 24:00.
 fn format_in_zones(time: Timestamp, zone: &TimeZone, language: Language, is_deadline: bool) -> Vec<FormattedTime> {
     // The time zone database is bundled, so this lookup does not fail.
     let korea = TimeZone::get(KOREA_ZONE).unwrap_or_else(|_| TimeZone::fixed(jiff::tz::offset(9)));

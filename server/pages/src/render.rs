@@ -270,6 +270,7 @@ fn error_text(error: FieldError, texts: &'static Texts) -> String {
         (TransferField::Contact, FieldProblem::Missing) => texts.contact_missing.to_owned(),
         (_, FieldProblem::TooLong { max }) => fill_placeholders(texts.too_long, &[("max", &max.to_string())]),
         (_, FieldProblem::NotAContact) => texts.not_a_contact.to_owned(),
+        // The person who has the gift has entered their own name or address.
         (TransferField::Name, FieldProblem::CurrentHolder) => texts.own_name.to_owned(),
         (TransferField::Contact, FieldProblem::CurrentHolder) => texts.own_contact.to_owned(),
     }

@@ -1,6 +1,7 @@
 //! The data of the templates of a gift's pages. Templates escape everything that they print, except the style sheet.
 //!
-//! A `nonce` is the single-use value that protects a page's forms.
+//! A `nonce` is the single-use value that protects a page's forms. A `Vec<FormattedTime>` is one time: in the
+//! recipient's zone, and then in Korean time if that is another zone.
 
 use askama::Template;
 
@@ -46,6 +47,7 @@ impl LanguageSwitch {
             Language::Korean => Language::English,
             Language::English => Language::Korean,
         };
+        // `Texts::language` is the language's own name.
         Self { href: href(language), language, name: Texts::of(language).language }
     }
 }
@@ -79,6 +81,7 @@ impl<'a> Frame<'a> {
 #[template(path = "arrived.html")]
 pub(crate) struct ArrivedPage<'a> {
     pub frame: Frame<'a>,
+    /// The line that names the sender of the gift.
     pub sender_line: String,
     /// The line that names the author of the message.
     pub signature: String,
@@ -88,6 +91,7 @@ pub(crate) struct ArrivedPage<'a> {
     pub accept_url: String,
     pub nonce: &'a str,
     pub time_left: String,
+    /// The time at which the gift expires.
     pub deadline: Vec<FormattedTime>,
 }
 
@@ -121,6 +125,7 @@ pub(crate) struct TransferPage<'a> {
     pub back_url: String,
     pub nonce: &'a str,
     pub errors: Vec<ErrorSummaryEntry>,
+    /// The new holder's name and contact address.
     pub fields: [FormField<'a>; 2],
 }
 

@@ -34,7 +34,8 @@ texts! {
     preview_gift,
     preview_ended,
 
-    /// A gift that is not accepted yet.
+    /// A gift that is not accepted yet. Texts that end in `_from` name the sender, and those in `_unnamed` do not.
+    /// `accept_by` and `use_by` label deadlines.
     arrived,
     arrived_from,
     arrived_unnamed,
@@ -68,7 +69,7 @@ texts! {
     one_day_left,
     last_day,
 
-    /// Transfers.
+    /// Transfers. `own_contact` and `own_name` reject a transfer to the current holder.
     transfer,
     transfer_intro,
     name,
@@ -89,7 +90,7 @@ texts! {
     confirm_send,
     confirm_change,
 
-    /// Notices after a POST that had no effect.
+    /// Notices after a POST that had no effect. `stale` is for a page that was open for too long.
     stale,
     unavailable_now,
 
