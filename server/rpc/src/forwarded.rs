@@ -183,8 +183,8 @@ impl ForwardedStream {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
-        // A request whose lists are too long is charged 0 bytes for decoding, because the gateway rejects it before
-        // that.
+        // The check of the lists returns the memory that decoding adds. A request whose lists are too long is charged 0
+        // bytes for it, because the gateway rejects that request before decoding.
         let meter: BodyMeter = self
             .meter
             .detach_message(node::ports::check_list_limits(handler.declaration.request, &item.request).unwrap_or(0))

@@ -118,8 +118,8 @@ impl Gateway {
         }
     }
 
-    /// Passes a request that was checked to its handler. A marketer's `PutSale` and `Schedule` go through wrappers with
-    /// further checks of their topics.
+    /// Passes a request that was checked to its handler. An API key with the role `marketer` is limited to its own
+    /// topics, so its `PutSale` and `Schedule` go through wrappers with further checks.
     fn run_handler<'a>(
         &'a self,
         handler: &'a CallHandler,

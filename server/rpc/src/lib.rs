@@ -12,8 +12,8 @@
 //! # Modules, in reading order
 //!
 //! - [`calls`]: the traits that handlers implement, and [`handler!`].
-//! - [`pagination`], [`response_size`], [`codes`] (of gifts and vouchers), [`rate_limit`], [`address`], [`gzip`]: tools
-//!   for handlers.
+//! - [`pagination`], [`response_size`], [`codes`] (of gifts and vouchers), [`rate_limit`], [`address`] (the client's IP
+//!   address), [`gzip`]: tools for handlers.
 //! - [`routes`]: the HTTP routes that no .proto file declares.
 //! - [`auth`]: callers and their rights.
 //! - `audit`: the audit log.

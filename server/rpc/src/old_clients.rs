@@ -23,6 +23,7 @@ pub(crate) async fn keep_unknown_sale_settings(
     call: Call,
 ) -> Result<Bytes, Error> {
     let mut request: PutSaleRequest = decode_request(message.clone())?;
+    // 0 means that a field is not set.
     let is_from_old_client =
         |sale: &&mut Sale| request.expected_version != 0 && sale.state != 0 && sale.availability == 0;
     let Some(sale) = request.sale.as_mut().filter(is_from_old_client) else { return Ok(message) };

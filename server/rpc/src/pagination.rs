@@ -101,6 +101,7 @@ pub async fn list<L: PagedList>(
     let mut remaining_partitions = match only_partition {
         Some(number) => {
             let partition = node.partition(number)?;
+            // Waits until every acknowledged write is readable here.
             partition.read_barrier().await?;
             position.partition = number;
             std::slice::from_ref(partition)

@@ -36,8 +36,8 @@ impl PageBudget {
         true
     }
 
-    /// Adds items to the page until one does not fit, which makes the page full. Each item comes with its position.
-    /// Returns the position of the last added item, after which the next page begins.
+    /// Adds items to the page until one does not fit, which makes the page full. Each item comes with its cursor.
+    /// Returns the cursor of the last added item, after which the next page begins.
     pub fn fill<P, T: Message>(&mut self, page: &mut Vec<T>, items: impl IntoIterator<Item = (P, T)>) -> Option<P> {
         let mut last = None;
         for (position, item) in items {

@@ -5,7 +5,9 @@
 //! others by `authenticate`. Only the handlers of hand-written HTTP routes and of streams add to their entries, through
 //! [`RequestAudit`].
 //!
-//! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`.
+//! The **subject** of an entry lists the fields of the request, such as `sale_id=tour order_id=7`. `fields` decides
+//! which values it shows, `id_lookups` adds the ids behind logins and codes, and `replaced_record` reads the record
+//! that a call overwrites. `store` runs on the leader of partition 0.
 
 mod fields;
 mod id_lookups;
@@ -131,7 +133,8 @@ impl AuditLog {
         answer
     }
 
-    /// Returns the subject, reason and operator of a declared call. They are empty if its request cannot be decoded.
+    /// Returns an entry with the subject of a declared call, and its request's fields `reason` and `operator`. They are
+    /// empty if the request cannot be decoded.
     pub(crate) async fn describe_request(
         &self,
         handler: &CallHandler,

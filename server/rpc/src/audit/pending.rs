@@ -32,6 +32,8 @@ impl PendingEntries {
     }
 
     /// Adds an entry durably, or replaces the one with the same time and number. Fails if the limit is reached.
+    ///
+    /// An entry's `number` is its sequence number in partition 0, or 0 until that has stored it.
     pub fn put(&mut self, entry: &AuditEntry) -> io::Result<()> {
         let name = file_name_of(entry);
         if self.file_names.len() >= self.entries_max && !self.file_names.contains(&name) {

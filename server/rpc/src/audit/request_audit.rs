@@ -46,6 +46,7 @@ impl RequestAudit {
     /// and are missing from `request`.
     pub async fn write_batch_entry(&self, request: &impl Name, unreadable: usize) {
         if self.0.is_some() {
+            // `None`: the request is not compared with a stored record that it replaces.
             let fields = to_dynamic(request)
                 .map(|request| subject::entry_for_request(&request, None).subject)
                 .unwrap_or_default();

@@ -1,5 +1,6 @@
-//! Audits streams, batches and the other methods that are not declared calls (see [`crate::calls`]). The outcome of a
-//! stream is whether it opened.
+//! Audits streams, batches and the other methods that are not *declared calls*, whose .proto file states their route
+//! and roles (see [`crate::calls`]). The outcome of a stream is whether it opened. An audit entry's *subject* describes
+//! what the request acts on.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -65,6 +66,7 @@ impl AuditLog {
                 method.input().full_name(),
                 framed_message.slice(GRPC_PREFIX_BYTES.min(framed_message.len())..),
             );
+            // `None`: there is no replaced record to compare the request with.
             details = request.map(|request| subject::entry_for_request(&request, None)).unwrap_or_default();
             body = framed_message.into();
         }
@@ -73,7 +75,8 @@ impl AuditLog {
             self.clone(),
             self.with_caller(&Caller::from_extensions(&head.extensions), address, details),
         );
-        // The handler of an HTTP request with a body writes the entry, once it has read that body.
+        // The handler of an HTTP request with a body writes the entry, once it has read that body. `&[]` adds nothing
+        // to the entry's subject.
         if !(is_http && head.method == Method::POST) {
             audit.write_once(&[]).await;
         }

@@ -1,4 +1,13 @@
 //! Callers, and what each may do. `authenticate` applies these rules to every request.
+//!
+//! - `caller` and `session_token` identify the caller, and `commerce_lookups` declares the lookups that the commerce
+//!   handlers provide.
+//! - `http_routes` maps an HTTP request to the gRPC method whose permissions apply.
+//! - `host` checks the `Host` header of a development server, against DNS rebinding.
+//! - `staff` restricts the calls of the roles `marketer` and `support` by their content. `sale_topics` limits the
+//!   topics that a marketer sets in a sale, and `marketer_restarts` lets a marketer restart cancelled triggers.
+//! - `personal_data` masks personal data in responses, and `reader_role` hides job errors from the role `reader`.
+//! - `user_rates` limits the call rate of signed-in users.
 
 pub mod caller;
 pub mod commerce_lookups;

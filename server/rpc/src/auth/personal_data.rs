@@ -29,7 +29,7 @@ const RULES: &[(&str, &[&str], MaskRule)] = &[
     ("gift.v1.SearchGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.ListGiftsResponse", &["next_page_token"], show_all),
     ("gift.v1.FindGiftsResponse", &["next_page_token"], show_all),
-    // `to` and `address` are stored masked.
+    // `to` and `address` are stored masked. A `Way` is a channel with its address.
     ("notification.v1.Notification", &["id", "gift_id", "to", "provider_id"], show_all),
     ("notification.v1.Notification", &["last_error"], hide_text),
     ("notification.v1.Way", &["address"], show_all),

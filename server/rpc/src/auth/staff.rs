@@ -1,6 +1,7 @@
 //! The rules for the roles `marketer` and `support` that depend on the content of a call.
 //!
-//! A call declares them in its .proto file, as a [`StaffPolicy`]. This file enforces that declaration.
+//! A [`Call`] here describes an API method. It declares these rules in its .proto file, as a [`StaffPolicy`]. This file
+//! enforces that declaration.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -96,6 +97,7 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
     };
     let request = decode_dynamic_request(call, request)?;
     let is_set = |field: &String| request.has_field_by_name(field);
+    // `if_set` and `unless_set` name fields of the request. `action` describes the call in the error.
     let needs_right = (policy.if_set.is_empty() || is_set(&policy.if_set)) && !policy.unless_set.iter().any(is_set);
     if needs_right { caller.check_right(right, &policy.action) } else { Ok(()) }
 }

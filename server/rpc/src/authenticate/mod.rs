@@ -36,6 +36,7 @@ const HEALTH_SERVICE: &str = "/grpc.health.v1.Health/";
 pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
     let public_namespaces = config.public_namespaces.clone().into();
+    // Public calls have the same limit per address as the gift pages.
     let public_rate_limit = config.gift_page_rate.map(AddressRateLimit::new);
     let authenticator =
         Arc::new(Authenticator { gateway, public_namespaces, public_rate_limit, started_at: Instant::now() });
@@ -133,6 +134,7 @@ impl Authenticator {
                 return;
             }
             Caller::Anonymous if is_for_executors_or_operators(path) => CallerTrust::Essential,
+            // This node requires no key, so the caller gets the limits of one that has a key.
             Caller::Anonymous => CallerTrust::ApiKey,
         };
         if let Some(meter) = request.extensions().get::<BodyMeter>() {
@@ -195,6 +197,7 @@ impl Authenticator {
         let caller = match node.api_keys().identify_caller(credentials)? {
             CallerIdentity::Node => {
                 let id = head.headers.get(forward::API_KEY_ID_HEADER).and_then(|id| id.to_str().ok());
+                // A node forwards the id of the original caller's API key. It is empty if there is none.
                 return Ok(Caller::Node(id.map_or("", intern_key_id)));
             }
             CallerIdentity::Key(key) if !key.role.may_call(method) => {

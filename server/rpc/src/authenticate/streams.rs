@@ -95,7 +95,7 @@ fn error_trailers(error: Error) -> Frame<Bytes> {
     Frame::trailers(trailers)
 }
 
-/// Formats an error as a server-sent event with problem details.
+/// Formats an error as a server-sent event. Its data is the usual JSON body of an error, with an empty request id.
 fn problem_event(error: Error, path: &str) -> Frame<Bytes> {
     let problem = serde_json::json!(Problem::from(error).with_path_and_request_id(path, ""));
     Frame::data(format!("event: problem\ndata: {problem}\n\n").into())

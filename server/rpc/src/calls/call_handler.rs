@@ -104,6 +104,7 @@ impl CallHandler {
 
     /// Returns the handler of the call whose request is `R`. The gateway has one for every declared call.
     pub(crate) fn find<R: Request>(calls: &[Arc<CallHandler>]) -> &CallHandler {
+        // `path` is the gRPC method, `/package.Service/Method`, and not the HTTP route.
         calls.iter().find(|handler| handler.declaration.path == R::CALL.path).expect("every call has a handler")
     }
 

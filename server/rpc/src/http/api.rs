@@ -19,6 +19,7 @@ pub const WATCHES_MAX: usize = 1_000;
 #[derive(Clone)]
 pub struct HttpState<H = ()> {
     pub handler: H,
+    /// Checks, limits and audits calls before their handlers get them, and gives access to the node.
     pub gateway: Arc<Gateway>,
     /// One permit for each of the [`WATCHES_MAX`] watches.
     pub watch_permits: Arc<Semaphore>,
@@ -40,7 +41,7 @@ impl HttpState {
 
 impl<H> HttpState<H> {
     /// Runs `handle` within the deadline, and counts the call under the name of the gRPC method. Forwarding to the
-    /// leader is up to `handle`.
+    /// leader is up to `handle`. An error becomes a [`Problem`], the body of an HTTP error response.
     pub async fn answer_within_deadline<T, R>(
         &self,
         method: &'static str,

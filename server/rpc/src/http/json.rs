@@ -1,4 +1,5 @@
-//! JSON responses, and extractors for bodies, queries and paths. Each error names the field and the expected value.
+//! JSON responses, and extractors for bodies, queries and paths. Each error is a `Problem` (an
+//! `application/problem+json` response) that names the field and the expected value.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -207,5 +208,6 @@ fn serde_problem(fallback_field: &str, path: &serde_path_to_error::Path, message
         return protojson::Error::conflicting_values(&path).into();
     }
     let message = if is_number { "expected a whole number" } else { message };
+    // "." is the path of the whole input, and "?" is an unknown path.
     Problem::invalid_field(if path == "." || path == "?" { fallback_field.to_owned() } else { path }, message)
 }

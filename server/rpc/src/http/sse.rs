@@ -56,6 +56,7 @@ impl<H> HttpState<H> {
         rest: impl Stream<Item = Result<T, E>> + Send + 'static,
         to_event: impl Fn(T) -> Event + Send + 'static,
     ) -> Response {
+        // The empty text is the request id, which an event leaves blank.
         let problem = move |error: E| event("problem", &error.into().with_path_and_request_id(&path, ""));
         let events =
             stream::iter(first.map(&to_event)).chain(rest.map(move |item| item.map_or_else(&problem, &to_event)));

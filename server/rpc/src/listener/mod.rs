@@ -110,6 +110,7 @@ async fn serve_connection(
         }
         None => return,
     };
+    // `missing_certificate` becomes a request extension, which marks a TLS caller without a client certificate.
     let (router, age_max, missing_certificate) = match &transport {
         Some(ClientTransport::Secure(missing_certificate)) => (router, age_max, *missing_certificate),
         Some(ClientTransport::Plain { .. }) | None => (router, age_max, None),

@@ -6,7 +6,7 @@
 //! cells to share.
 //!
 //! Each request moves its client's arrival time one interval into the future. A request is rejected if that time would
-//! be more than `burst` ahead of now.
+//! be more than `burst_duration` ahead of now.
 
 pub mod address;
 
@@ -25,8 +25,8 @@ pub struct RateLimit {
 }
 
 impl RateLimit {
-    /// Returns a limit with this rate, and a burst of `burst` at that rate. A cell takes 8 bytes. There should be more
-    /// cells than busy clients.
+    /// Returns a limit with this rate. A client may make the requests of one `burst_duration` at once. A cell takes 8
+    /// bytes. There should be more cells than busy clients.
     pub fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
         RateLimit::with_period(Duration::from_secs(1), per_second, burst, cells)
     }

@@ -106,6 +106,7 @@ fn handwritten_operation(route: &Route, schemas: &mut Schemas) -> Value {
         RouteStyle::WebSocket => responses["101"] = json!({ "description": "The connection is now a WebSocket." }),
         RouteStyle::Events => responses["200"] = events(schemas.message_ref(&method.output())),
         RouteStyle::RecordEvents => {
+            // Each event is the record in the response's first field, not the whole response.
             responses["200"] = events(schemas.field_schema(&method.output().get_field(1).expect("a record")));
             responses["204"] = json!({ "description": "The client has already received the last event." });
         }

@@ -1,5 +1,8 @@
 //! Serves the calls that the .proto files declare (see [`crate::calls`]) over HTTP/JSON: their routes, headers and
-//! responses.
+//! responses. Here, a [`Call`] is such a declaration, and `node::call::Call` is the context of one request.
+//!
+//! `request` builds the request message. `document` builds the OpenAPI document, with its `required` fields and
+//! `security` schemes.
 
 pub(crate) mod document;
 mod request;
@@ -150,6 +153,7 @@ async fn handle_request(
     body: String,
 ) -> Result<Response, Problem> {
     let call = handler.declaration;
+    // `call.line_token` is true if the call accepts the token of a sale's waiting room instead of an API key.
     let token = head.line_token.0.filter(|_| call.line_token);
     if token.is_some() && query.extract_if(.., |(name, _)| name == "token").count() > 1 {
         return Err(JsonError::conflicting_values("token").into());
@@ -239,6 +243,7 @@ fn apply_idempotency_key(call: &Call, request: &mut EncodedMessage, key: Idempot
     let Some(given) = request.text_field(field).map(str::to_owned) else {
         return Ok(String::new());
     };
+    // The key replaces an empty id. If both are given, they must be equal.
     let id = key.merge_with_id(given)?;
     request.set_text_field(field, &id);
     Ok(if new_id_field.is_empty() { String::new() } else { id })
