@@ -78,6 +78,7 @@ impl Scheduling {
         topics::register_queries(node);
         triggers::register_queries(node);
         verdict::register_queries(node);
+        // Each open Wait call, which waits for a trigger to end, holds one permit.
         let wait_permits = Arc::new(tokio::sync::Semaphore::new(node.config().wait_calls_max));
         let triggers = TriggerHandler { node: node.clone(), wait_permits };
         Scheduling {
@@ -102,6 +103,7 @@ impl Scheduling {
                 tasks.push(unblocking::advance_clock_for_unblocked(node.clone(), partition.clone()).boxed());
             }
             tasks.push(series::run_timers(node.clone(), partition.clone()).boxed());
+            // Copies changed calendars from partition 0, and moves the timers of the series that use them.
             tasks.push(series::follow_calendars(node.clone(), partition.clone()).boxed());
         }
         tasks

@@ -17,6 +17,7 @@ const UNBLOCK_DELAY: Delay = Delay::from_millis(1);
 
 /// Moves the virtual clock whenever an unblocked trigger of this partition waits for it.
 pub(crate) async fn advance_clock_for_unblocked(node: Node, partition: Partition) {
+    // Each term of leadership has a new dispatcher, so this reports when the node starts or stops leading.
     let mut dispatcher_changes = partition.watch_dispatcher();
     loop {
         dispatcher_changes.mark_unchanged();
@@ -53,6 +54,7 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
             let states = vec![Outcome::Scheduled];
             let query = ListQuery { namespace, topic, states, limit: count as usize, ..ListQuery::default() };
             let page = read::list(rows, &query, Some(Cursor { lane, position: Position::end_of(now) }))?;
+            // `blocked_ms` is the time by which its links have delayed a trigger.
             if page.items.iter().any(|view| view.content.as_ref().is_some_and(|content| content.blocked_ms > 0)) {
                 return Ok(true);
             }

@@ -44,6 +44,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let mut dispatcher_changes = partition.watch_dispatcher();
     let mut handled_agreement = None;
     loop {
+        // A partition has a dispatcher on this node only while this node leads it.
         let leads = dispatcher_changes.borrow_and_update().is_some();
         // The token is `None` unless all nodes have this node's zone data, and it changes if a node has reported other
         // data meanwhile. One pass in a term is enough, because only the leader resolves local times.
@@ -192,6 +193,7 @@ impl ZoneMovePass<'_> {
                         match replica.commit_business_command::<TimeZoneMoves>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
                             Err(Error::Domain { .. }) => Ok(0),
+                            // The answer is whether the gift has moved.
                             response => response.map(|outcome| u64::from(outcome.answer)),
                         }
                     });

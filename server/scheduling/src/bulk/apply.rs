@@ -1,7 +1,8 @@
 //! ApplyBulk: changes the triggers that a preview counted.
 //!
-//! The preview's token has a *mark* for each partition: the position of its log at that time. The change goes through
-//! each partition in pages, and needs several *passes* if the partition has blocked triggers (see `passes`). If the
+//! The preview's token has the position of each partition's log at that time. The change goes through each partition in
+//! pages. Without blocked triggers, one *pass* (`Only`) is enough. Otherwise, changing a trigger could release another
+//! one, so the pass `First` changes those that others would release, and further passes follow (see `passes`). If the
 //! pages do not add up to the preview's count, a response may have been lost, and further pages *recount* the changed
 //! triggers (see `total`).
 

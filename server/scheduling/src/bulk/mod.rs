@@ -7,6 +7,12 @@
 //!
 //! A trigger keeps its generation when it becomes a dead letter. So requeue and drop also check that it was
 //! dead-lettered before the preview.
+//!
+//! - `plan`: the validated filter and change.
+//! - `preview`, `apply`: the two calls. `token` is the format of their preview and page tokens.
+//! - `passes`, `concurrency_queues`: the order in which linked triggers are changed.
+//! - `shifts`: the record of recent *shifts*, which move due times by a duration.
+//! - `total`: the number of changed triggers, including pages whose response was lost.
 
 mod apply;
 mod concurrency_queues;

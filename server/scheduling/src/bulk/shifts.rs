@@ -29,6 +29,7 @@ pub(super) async fn record_start_or_end(
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
     // A shift whose preview counted no triggers is not recorded.
     if preview.preview_positions.iter().any(|position| position.counted != Some(0)) {
+        // Only the parts of the token that identify the preview are stored, so that start and end match.
         let token = BulkToken {
             change_hash: preview.change_hash,
             preview_positions: preview.preview_positions,

@@ -56,6 +56,7 @@ pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> 
         traceparent: request.traceparent,
         ..Default::default()
     };
+    // `""`: errors name the fields without a path prefix.
     let content =
         v.merge_result(validate_schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
     let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };

@@ -32,6 +32,7 @@ pub fn deliveries_to_proto(partition: u32, deliveries: Vec<Delivery>) -> Vec<v1:
 fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
+    // `inherited`: only a change of leader makes it uncertain whether the work has run before.
     let inherited = delivery.is_in_doubt_only_by_failover(record.progress.as_ref());
     let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
     let Delivery {
@@ -182,6 +183,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             }
         }
         Some(ProtoOutcome::Fail(failure)) => WorkResult::Fail { error: validate::truncate_error(failure.error) },
+        // The executor returns the lease.
         Some(ProtoOutcome::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(ProtoOutcome::Snooze(snooze)) => {
             let after =
@@ -206,6 +208,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             WorkResult::Fail { error: String::new() }
         }
     };
+    // For the trigger that asks to approve an order, a success approves it, and a permanent failure rejects it.
     let result = domain::results::convert_if_order_approval(&lease.id, result);
     v.finish(Outcome { sequence, lease, result })
 }

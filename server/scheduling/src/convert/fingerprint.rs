@@ -57,7 +57,7 @@ impl EncodedRequest {
     /// Handles the retry of a request whose JSON numbers an older release has rounded. If the id has only the
     /// fingerprint of the rounded form, the command gets that fingerprint. The payload stays exact.
     ///
-    /// With `IfExists::Same`, apply rejects a differing fingerprint, and
+    /// `IfExists::Same` accepts an existing id only for the same request. So apply rejects a differing fingerprint, and
     /// [`matches_fingerprint`](Self::matches_fingerprint) can check that rejection afterwards. In the other modes,
     /// apply itself must recognize the retry.
     pub fn adopt_rounded_fingerprint(&self, replica: &Replica, command: &mut Schedule) {

@@ -14,6 +14,7 @@ const CONCURRENCY_KEY_LABEL: &str = "concurrency-key";
 /// Writes the defaults into a request with links. A retry is recognized by the request's hash, which must be the same
 /// whether the caller states a default or omits it.
 pub(super) fn fill_defaults(v: &mut Violations, request: &mut v1::ScheduleRequest) {
+    // Without a due time, the trigger is due at once.
     request.when.get_or_insert_default().when.get_or_insert(v1::when::When::After(Default::default()));
     let Some(concurrency) = &mut request.concurrency else { return };
     if concurrency.key.is_empty() {
@@ -34,6 +35,7 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         ignore_failed_dependencies: request.ignore_failed_dependencies,
         parent: take(&mut request.parent),
         children: request.children.map(|settings| Children { wait_for_dead_letters: settings.wait_for_dead_letters }),
+        // With `strict`, a dead letter still counts against the key's limit.
         concurrency: request.concurrency.take().map(|settings| Concurrency {
             key: settings.key,
             limit: settings.limit,
@@ -94,7 +96,8 @@ fn check_linked_id(v: &mut Violations, field: &str, id: &str, other: &str) {
     v.check_trigger_id(field, other);
 }
 
-/// Checks that the id and all links have the same `{tag}`. Only that puts them into one partition.
+/// Checks that the id and all links have the same `{tag}`. Only that puts them into one partition. The tag of an id
+/// without braces is the whole id.
 ///
 /// All error messages suggest the same tag: that of a linked trigger if there is one, because its id cannot change.
 fn check_same_tag(v: &mut Violations, id: &str, links: &Links, key: &str) {

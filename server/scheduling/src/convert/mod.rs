@@ -1,6 +1,9 @@
 //! Converts between the public protocol and the types of the core.
 //!
 //! A function that validates a request reports all invalid fields in one `Error::Invalid`.
+//!
+//! `results` converts what executors report into business commands. `fingerprint` recognizes the retry of a Schedule
+//! request, and `rounded_payloads` does so if an old release has rounded the numbers in the original's JSON payload.
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;

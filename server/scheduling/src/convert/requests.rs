@@ -174,6 +174,7 @@ pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command:
     let mut v = Violations::new();
     let namespace = v.check_namespace("namespace", namespace);
     v.check_trigger_id("id", &id);
+    // Only the triggers of businesses have an owner.
     if domain::triggers::TriggerOwner::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_requeue(&id) {
@@ -278,6 +279,7 @@ pub fn parse_when(
     }
 }
 
+/// The default is `Same`, which accepts a duplicate request and rejects different content.
 fn parse_if_exists(v: &mut Violations, requested: i32) -> IfExists {
     match v1::IfExists::try_from(requested) {
         Ok(v1::IfExists::Same | v1::IfExists::Unspecified) => IfExists::Same,

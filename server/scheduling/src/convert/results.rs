@@ -41,6 +41,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
             Kind::Sent(ReportSent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
+            // `outage` means that the provider is down, so that the round does not count as a failure.
             let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
             Kind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
         }
@@ -119,6 +120,7 @@ fn settle_refund(outcome: payment::RefundOutcome) -> SettleRefund {
         Kind::Done => RefundOutcome::Done,
         Kind::Refused => RefundOutcome::Refused,
     };
+    // `part` is the number of a partial refund, or 0 for the full refund.
     SettleRefund { payment: outcome.payment, outcome: kind.into(), error: outcome.error, part: outcome.part }
 }
 

@@ -5,7 +5,8 @@ use proto::v1;
 use scheduler::command::TopicSettings;
 use scheduler::time::Delay;
 
-/// Returns the message for a topic, without its counts.
+/// Returns the message for a topic, without its counts, the details of its pause, its lateness `target`, and the
+/// `unconfirmed` partitions, which are those that did not respond.
 pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings, version: u64) -> v1::Topic {
     let ms = |ms: u64| Some(delay_to_proto(Delay::from_millis(ms)));
     v1::Topic {

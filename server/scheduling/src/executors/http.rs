@@ -26,6 +26,7 @@ pub(crate) async fn poll(
     let mut message: v1::PollRequest = body.parse_message()?;
     fill_from_path(&mut message.namespace, &namespace, "namespace")?;
     caller.check_subscription(&namespace, &message.topics)?;
+    // End the poll if the caller loses its rights while it waits. Some callers cannot lose them.
     let revoked = api.gateway.watch_revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let response = tokio::select! {
         biased;
@@ -78,6 +79,7 @@ pub(crate) async fn complete(
             Some((_, rest)) => format!("outcomes[{index}]{rest}"),
             None => field.to_owned(),
         };
+        // The error of an item gets an empty request id.
         response["results"][index]["error"] =
             json!(Problem::from(error).with_renamed_fields(indexed_field).with_path_and_request_id(uri.path(), ""));
     }

@@ -4,6 +4,8 @@
 //! - Polls: `poll` uses `readiness_watch` and `selection` to find the partitions with work, and `poller` to take it.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
 //! - `scope` restricts all of them to the topics of the caller's API key.
+//! - `readiness` is the query that waits for work in a partition, and `outputs` prepares jobs' outputs for the log.
+//! - `process` finds the name of the executor process behind a connection.
 
 mod complete;
 mod cut_off;

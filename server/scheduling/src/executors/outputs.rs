@@ -80,6 +80,7 @@ impl ExecutorHandler {
 
     async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.require_local_replica()?;
+        // The intake applies the namespace's settings, here its encryption.
         let intake = TriggerIntake::for_namespace(&self.node, &replica, &lease.namespace).await?;
         intake.encrypt_payload(&lease.id, output)?;
         *output = self.output_budgets.charged_copy(partition, output)?;

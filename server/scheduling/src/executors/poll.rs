@@ -164,7 +164,7 @@ impl LongPoll {
     /// that, the poll therefore fails even with other deliveries, which come back in the same way.
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
-        // `instance` is the id of the poll, or 0 if the worker gave none.
+        // The id of the poll is 0 if the worker gave none.
         let can_be_listed_as_lost = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
         match failures.find_failed_partition(&handler.node, PollFailure::StreamInterrupted) {
             Some(partition) if can_be_listed_as_lost || self.deliveries.is_empty() => {

@@ -108,6 +108,7 @@ async fn release_late_deliveries(handler: ExecutorHandler, executor: Arc<str>, m
     }
 }
 
+/// Returns the outcome that gives a delivery back, and states that its work was never started.
 fn release_outcome(delivery: v1::Delivery) -> v1::DeliveryOutcome {
     let v1::Delivery { namespace, id, generation, token, partition, attempt, .. } = delivery;
     let outcome = Some(v1::delivery_outcome::Outcome::Release(v1::Release { no_effect: true }));

@@ -100,6 +100,7 @@ impl Poller {
             namespace: self.hello.namespace.to_string(),
             topics: self.hello.topics.iter().map(|topic| topic.to_string()).collect(),
             partition,
+            // A poll holds no leases from an earlier stream.
             held: Vec::new(),
             client: concat!("bosingakd/", env!("CARGO_PKG_VERSION")).into(),
             max_in_flight: in_flight_max,
@@ -107,8 +108,10 @@ impl Poller {
             direct: true,
             polled: Some(polled),
             accepts_offers: self.hello.accepts_offers,
+            // 0: the first credit is `max_in_flight`.
             credit: 0,
             instance: self.hello.instance,
+            // 0: the number of jobs that the worker can run at once is not given.
             handlers: 0,
         }
     }

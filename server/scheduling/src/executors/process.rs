@@ -1,5 +1,6 @@
-//! Finds the name of the process behind a session. The gift executor opens one session for each pool, named
-//! `NAME/TOPIC` after the pool's first topic, but operators and their scripts know it as `NAME`.
+//! Finds the name of the process behind a session, an executor's connection to a dispatcher. The gift executor opens
+//! one session for each pool, named `NAME/TOPIC` after the pool's first topic, but operators and their scripts know it
+//! as `NAME`.
 
 use std::sync::Arc;
 

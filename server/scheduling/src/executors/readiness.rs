@@ -24,7 +24,8 @@ pub(super) struct AwaitReadinessQuery {
     pub known_readiness: u32,
     #[prost(uint32, tag = "4")]
     pub wait_ms: u32,
-    /// The workers that poll these topics. They count as connected in this partition, although they have no session.
+    /// The workers that fetch work of these topics by long polling. They count as connected in this partition, although
+    /// they have no open stream to it.
     #[prost(message, repeated, tag = "5")]
     pub workers: Vec<PollingWorker>,
 }
@@ -57,7 +58,8 @@ impl AwaitReadinessQuery {
     }
 }
 
-/// Returns the number of a readiness in the protocol between nodes. `None` means that it is unknown.
+/// Returns the number of a readiness in the protocol between nodes. `None` means that it is unknown. `Ready` has the
+/// best priority of the waiting work, from 0 (high) to 2 (low).
 pub(super) fn encode(readiness: Option<Readiness>) -> u32 {
     match readiness {
         None => 0,

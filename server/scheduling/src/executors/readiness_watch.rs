@@ -88,7 +88,7 @@ pub(super) struct Subscription {
 }
 
 impl ReadinessWatches {
-    /// Joins the watch of a poll's topics, and starts it if necessary.
+    /// Joins the watch of a poll's topics, and starts it if necessary. `hello` describes the polling worker.
     pub fn subscribe(&self, node: &Node, hello: &Hello) -> Subscription {
         let Hello { ref namespace, ref topics, ref executor, handlers, .. } = *hello;
         let mut key = WatchKey { namespace: namespace.clone(), topics: topics.to_vec() };
@@ -207,6 +207,7 @@ impl ReadinessWatch {
                 readiness = self.await_change(node, partition, &query) => readiness,
                 never = self.wake_polls_repeatedly(index, known_readiness) => match never {},
             };
+            // `update` returns whether the readiness has changed.
             if self.hints.lock()[index].update(known_readiness)
                 && matches!(known_readiness, None | Some(Readiness::Ready(_)))
             {

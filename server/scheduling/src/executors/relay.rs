@@ -44,7 +44,7 @@ impl ExecutorHandler {
         // The wait fails soon after the leader changes, or this node is cut off from it.
         let mut leader_responses = match self.node.fitness().await_leader_response(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
-            // `GoAway` makes the executor reconnect and find the next leader.
+            // `GoAway` without a leader's address makes the executor reconnect and find the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
                 let message = responses::encode_go_away(reason, None);
                 return Ok(Box::pin(stream::once(async { Ok(message) })));

@@ -24,6 +24,7 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
         }
         SessionMessage::Extended(extended) => Message::Extended(v1::ExtendResults {
             extended: extended.extended.into_iter().map(convert::lease_to_proto).collect(),
+            // The leases that the executor no longer holds.
             lost: extended.lost.into_iter().map(convert::lease_to_proto).collect(),
         }),
         SessionMessage::GoAway { reason, leader } => return vec![encode_go_away(reason, leader)],

@@ -5,8 +5,8 @@
 
 use scheduler::dispatcher::Readiness;
 
-/// The rank of a partition without a hint. It takes turns with partitions that have work of normal priority, which is
-/// priority 1.
+/// The rank of a partition without a hint. `Ready` holds the priority of the work, where a lower number is more urgent
+/// and 1 is normal. So such a partition takes turns with those that have work of normal priority.
 const UNKNOWN_RANK: Readiness = Readiness::Ready(1);
 
 /// A job of high priority that snoozes (postpones itself) in a loop would make its partition win every choice. So one

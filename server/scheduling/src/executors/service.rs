@@ -183,6 +183,7 @@ impl ExecutorHandler {
             session: format!("{number}-{}", welcome.session.0),
             adopted: welcome.adopted.into_iter().map(convert::lease_to_proto).collect(),
             server_time: Some(wire::timestamp_to_proto(self.node.clock().wall_time())),
+            // The executor may report the outcomes `Release` and `Snooze`.
             accepts_release: true,
             seller_name: Some(self.node.config().seller_name.clone()),
             epoch: self.cluster_epoch(),

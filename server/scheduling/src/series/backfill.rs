@@ -51,6 +51,7 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
             let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
             for proposal in proposed {
                 match proposal.wait().await?.into_result(leader.replica.number())? {
+                    // `replayed`: an earlier call has already scheduled this trigger.
                     Reply::Scheduled { replayed: true, .. } => response.existed += 1,
                     _ => response.scheduled += 1,
                 }

@@ -26,6 +26,7 @@ type ChangeCounts = BTreeMap<String, u64>;
 pub(crate) async fn run(node: Node, partition: Partition) {
     let mut dispatcher_changes = partition.watch_dispatcher();
     loop {
+        // A partition has a dispatcher on this node only while this node is its ready leader.
         let leads = dispatcher_changes.borrow_and_update().is_some();
         tokio::select! {
             () = sync_while_leading(&node, &partition), if leads => {}
@@ -37,6 +38,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 /// Syncs the calendars during one term of leadership. The first pass covers all namespaces, because the previous leader
 /// may have copied a calendar without moving the timers, or may have had other built-in holidays.
 async fn sync_while_leading(node: &Node, partition: &Partition) {
+    // The key is a namespace and an id that stand for every calendar.
     let mut watcher = node.partitions()[0].record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
     let mut handled = None;
     loop {
@@ -53,7 +55,8 @@ async fn sync_while_leading(node: &Node, partition: &Partition) {
     }
 }
 
-/// Handles the namespaces whose calendars have changed since `handled`, and returns the changes that are now handled.
+/// Handles the namespaces whose calendars have changed since `handled_counts`, or all namespaces if that is `None`.
+/// Returns the counts that are now handled.
 async fn sync_changed_namespaces(
     node: &Node,
     partition: &Partition,

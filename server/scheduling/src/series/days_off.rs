@@ -154,6 +154,7 @@ impl DaysOff {
 
 /// Returns whether a series has any field about days off.
 fn has_days_off_fields(requested: &v1::Series) -> bool {
+    // `day_off` is the policy, and 0 is `DayOff::Unspecified`.
     !requested.calendars.is_empty() || !requested.weekend.is_empty() || requested.day_off != 0
 }
 

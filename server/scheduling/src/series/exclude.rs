@@ -32,6 +32,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         // Only the name and the timestamp are stored, so that exclusions stay small.
         let date = Date { is_day_off: false, day_off_note: String::new(), ..date };
         let exclude = Kind::Exclude(Exclude { date, undo: message.undo });
+        // `replayed` is true if there was nothing to change.
         let (series, replayed) = self.change_series(leader, message.id, exclude).await?;
         Ok(v1::ExcludeOccurrenceResponse { series, local_time, replayed })
     }

@@ -26,6 +26,7 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let id = requested.id.clone();
         let mut settings = convert::parse_settings(requested, self.node.time_zones())?;
         if !settings.rule.calendars().is_empty() {
+            // Wait until this replica has applied all committed changes of the calendars.
             leader.replica.read_barrier().await?;
         }
         let rule_calendar = self.load_rule_calendar(leader.replica, leader.namespace, &settings.rule)?;
@@ -124,7 +125,8 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
         message: v1::DeleteSeriesRequest,
     ) -> Result<v1::DeleteSeriesResponse, Error> {
         let (_, replayed) = self.change_series(leader, message.id.clone(), Kind::Delete(())).await?;
-        // Do this even if the series is already deleted, so that a retry finishes an interrupted call.
+        // `replayed` means that there was nothing to delete. Abort the work even then, so that a retry finishes an
+        // interrupted call.
         let aborted = if message.abort_pending { Some(work::abort_pending(leader, &message.id).await?) } else { None };
         Ok(v1::DeleteSeriesResponse { deleted: !replayed, aborted })
     }

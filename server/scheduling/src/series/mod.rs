@@ -3,6 +3,9 @@
 //!
 //! A *series* is a recurring schedule, and a *date* is one of its occurrences. [`RuleCalendar`] is a parsed rule, which
 //! calculates the dates. The *named calendars* that callers manage list its days off.
+//!
+//! [`plan`] builds the leader's commands from a series and its calendar. `work` runs a series manually and aborts its
+//! pending triggers. `times` formats the names of dates, and parses the times that callers give.
 
 mod backfill;
 mod calendar;

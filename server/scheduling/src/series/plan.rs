@@ -1,6 +1,7 @@
 //! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
 //!
-//! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp.
+//! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp. The *revision* of a
+//! series grows with every change that invalidates calculated dates, so that an outdated command can be recognized.
 
 use domain::series::{
     Advance, Date, Missed, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings, State,

@@ -18,6 +18,8 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, no
         State::Paused => v1::SeriesState::Paused,
         State::Ended => v1::SeriesState::Ended,
     };
+    // A date is `missed` if it was found too late, an `overlap` if earlier work had not ended, and `refused` if its
+    // work could not be scheduled.
     let series::Counts { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
     let future_exclusions = series.excluded.iter().filter(|date| date.at > series.handled_until);
     let mut status = v1::SeriesStatus {

@@ -68,7 +68,7 @@ pub(crate) fn run_timestamps(
     while let Some(first) = calendar.dates(after, until).next().map(|first| first.date) {
         let last = calendar.day_bounds(calendar.day_of(first.at)).1.clamp(first.at, until);
         match calendar.regular_day_timestamps(first.at, last) {
-            // The whole day is off or excluded.
+            // The whole day is off or excluded. The `name` of an exclusion is its local time, or only a day.
             Some(_)
                 if first.is_day_off || series.excluded.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {
             }

@@ -42,6 +42,7 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         let run = outcome.answer.manual_run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
             RunResult::Started => v1::RunNowResult::Started,
+            // The run starts when the previous work has ended.
             RunResult::Buffered => v1::RunNowResult::Buffered,
             RunResult::Skipped => v1::RunNowResult::Skipped,
         };

@@ -120,6 +120,7 @@ fn topic_backlog(
 ) -> Result<v1::TopicBacklog, Error> {
     let now = partition.current_time();
     let lanes = || dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.lane.topic() == topic.id);
+    // A session is an executor's connection to this leader. A draining one has asked for no more deliveries.
     let serves = |session: &&SessionStatus| {
         *session.namespace == topic.namespace
             && !session.draining

@@ -38,6 +38,7 @@ pub(super) async fn count_topics(
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
     let until = partition.estimated_time().after(DUE_SOON_WINDOW);
+    // `|_| true` selects all lanes.
     let ((not_due_by_lane, due_soon_by_topic), topics, snapshot) = partition
         .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.count_by_topic(until, |_| true)))
         .await?;

@@ -60,6 +60,7 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         for partition in &self.node.partitions()[1..] {
             queries.push(self.node.query_partition(partition, &deletion, leader.call));
         }
+        // `failed_partitions` returns indexes into the responses, which begin with partition 1 here.
         let missing: Vec<u32> =
             super::failed_partitions(&join_all(queries).await).into_iter().map(|index| index + 1).collect();
         if !missing.is_empty() {

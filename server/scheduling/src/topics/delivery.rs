@@ -28,6 +28,7 @@ pub(super) struct PartitionDeliveryCounts {
     pub executor_count: usize,
     /// Deliveries that the executors still allow.
     pub credit: u64,
+    /// The number of triggers in flight, and the ages of the oldest overdue and waiting triggers.
     pub backlog: Backlog,
     /// Triggers that fired and have not ended.
     pub overdue: u64,

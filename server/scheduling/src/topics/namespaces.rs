@@ -93,6 +93,7 @@ struct NamespaceUsage {
     /// Each name occurs once.
     #[prost(string, repeated, tag = "1")]
     topics: Vec<String>,
+    /// The triggers that have not ended, without dead letters.
     #[prost(uint64, tag = "2")]
     pending_triggers: u64,
 }

@@ -68,6 +68,7 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
             return Err(Error::OutcomeUnknown { reason });
         }
         self.store_and_confirm_pause(&request, &decision).await;
+        // Every partition has stored the pause, so none is passed as unresponsive.
         Ok(v1::PauseTopicResponse {
             topic: Some(self.topic_after_pause_change(namespace, &message.name, &[], call).await?),
         })
@@ -319,6 +320,7 @@ impl TopicHandler {
             if let Ok(mut response) = self.backlog_at_leader(partition, request.namespace, request.topic).await
                 && response.unconfirmed.is_empty()
             {
+                // Internal topics and alerts are exempt from the pause of a namespace, so do not wait for them to stop.
                 response
                     .topics
                     .retain(|backlog| backlog.topic == request.topic || namespace_pause_applies_to(&backlog.topic));

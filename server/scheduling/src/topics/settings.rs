@@ -100,6 +100,7 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
         let target_ms = v.finish(target.as_millis())?;
         let change = |before: &TopicSettings| Ok(TopicSettings { lateness_target_ms: target_ms, ..before.clone() });
         Ok(v1::SetTopicTargetResponse {
+            // 0 accepts any version.
             topic: Some(self.change_topic_everywhere(leader, &message.name, 0, change).await?),
         })
     }
@@ -184,6 +185,7 @@ impl TopicHandler {
             // Partition 0 stores its own part of the topic's limits.
             let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partition_count));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
+            // The 0 is the partition that an error names.
             match SettingsChange::Topic(command.clone()).propose(settings_replica)?.wait().await?.into_result(0) {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.read_topic(namespace, name).await? {

@@ -30,6 +30,7 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         let expected_generation = message.expected_generation;
         // The dispatcher sets `undelivered_generation` if it knows that the trigger was never delivered.
         let command = Abort { namespace, id: message.id, expected_generation, request_id, undelivered_generation: 0 };
+        // The ignored flag is false if the trigger had already been stopped.
         let (receipt, _) = abort(leader.replica, command, generation).await?;
         Ok(v1::AbortResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
     }
@@ -46,6 +47,7 @@ impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
         let expected_generation = message.expected_generation;
         let command = RetryNow { namespace, id: message.id, expected_generation, request_id };
         match leader.replica.commit_scheduler_command(Kind::RetryNow(command)).await? {
+            // `Moved` is the reply to any change of a due time.
             Reply::Moved(receipt) => {
                 Ok(v1::RetryNowResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
             }

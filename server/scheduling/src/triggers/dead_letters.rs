@@ -25,6 +25,7 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
         match leader.replica.commit_scheduler_command(Kind::Requeue(convert::requeue_command(message)?)).await? {
+            // The trigger has moved out of the lane of dead letters.
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),

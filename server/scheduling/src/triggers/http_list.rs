@@ -49,7 +49,8 @@ pub(super) fn parse_filter(
 }
 
 /// Builds the protocol's conditions on dead letters from query parameters. Returns `None` if none has a value.
-/// `died_from` and `died_to` limit the time at which a trigger became a dead letter.
+/// `died_from` and `died_to` limit the time at which a trigger became a dead letter. `error_group` names a group of
+/// similar errors, as `SummarizeDeadLetters` returns it.
 pub(super) fn parse_dead_letter_filter(
     error_contains: Option<String>,
     error_group: Option<String>,

@@ -33,7 +33,8 @@ pub(crate) async fn watch(
     let permit = api.try_acquire_watch_permit()?;
     let prepared =
         api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_renamed_fields(parameter_name))?;
-    // Do not reject an old cursor: an EventSource never reconnects after a status other than 200.
+    // An old cursor makes the watch list the triggers again. It must not be rejected: an EventSource never reconnects
+    // after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
     // `None`: no separate first event precedes those of the stream.

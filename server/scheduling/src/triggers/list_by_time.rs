@@ -39,6 +39,7 @@ pub(super) struct ListSelection {
 
 impl ListSelection {
     pub fn to_query(&self) -> ListQuery {
+        // The filter is known to be valid, so violations are ignored. The empty namespace is replaced below.
         let query = filter_to_query(&mut Violations::new(), String::new(), self.filter.clone());
         ListQuery { namespace: self.namespace.clone(), ..query }
     }

@@ -112,6 +112,7 @@ impl<T> BulkProposal<T> {
         let group_index =
             last_group.filter(|index| self.0[*index].0.try_push(&command, bytes_max)).unwrap_or_else(|| {
                 let mut commands = Commands::default();
+                // The first command always fits.
                 commands.try_push(&command, bytes_max);
                 self.0.push((commands, PartitionRequests { replica: replica.clone(), requests: Vec::new() }));
                 self.0.len() - 1

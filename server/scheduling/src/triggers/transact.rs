@@ -44,7 +44,9 @@ impl TriggerHandler {
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
             if let Some(Change::Schedule(schedule)) = &mut operation.change {
+                // Rejects a reserved topic, unless the request may be a retry.
                 intake.check_schedule_topic(&format!("operations[{index}].schedule."), schedule).await?;
+                // As with a conditional request, only the state machine can detect the retry of a transaction.
                 intake.encrypt_conditional_schedule(schedule)?;
                 schedules.push(&*schedule);
             }

@@ -247,6 +247,7 @@ impl<'a> SelectionReader<'a> {
                 ChangeKind::Trigger { namespace, id: changed } => changed == id && **namespace == self.query.namespace,
                 ChangeKind::Released { .. } => false,
             };
+            // `changes_after` returns `None` if the buffer has dropped some of the changes.
             let may_have_new_obstacles = |view: &TriggerView| {
                 view.content.as_ref().is_some_and(|content| content.links.is_some())
                     && self
@@ -301,6 +302,7 @@ impl<'a> SelectionReader<'a> {
                 let due = Position::end_of(from);
                 let mut after = Some(released.get(&lane).map_or(due, |released| due.min(*released)));
                 while let Some(cursor) = after {
+                    // `usize::MAX`: no limit on bytes.
                     let page = read::due_rows(rows, lane, cursor, Position::end_of(to), ROWS_PER_READ, usize::MAX)?;
                     ids.extend(page.rows.into_iter().map(|row| row.id));
                     after = page.next;

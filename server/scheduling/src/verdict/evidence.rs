@@ -67,6 +67,7 @@ pub(super) struct TopicEvidence {
     /// The work that has not been dispatched, whether or not it is due, counted by span of due times.
     #[prost(message, repeated, tag = "6")]
     pub cells: Vec<DueCell>,
+    /// The active series of this topic. Those that differ only in their ids and payloads form one group.
     #[prost(message, repeated, tag = "7")]
     pub series: Vec<SeriesGroup>,
     /// The number of triggers that each trigger of this topic creates in other topics.
@@ -203,6 +204,7 @@ impl EvidenceQuery {
                 topic_evidence.blocking_dead_letters =
                     read::list(rows, &query, None)?.items.iter().filter(|letter| letter.blocks_others).count() as u64;
             }
+            // Sending a gift creates *follow-on* triggers in other topics, such as the notification of its sender.
             topic_evidence.follow_on_per_trigger =
                 follow_on::estimate_triggers_per_gift(rows, topic, &topic_evidence.cells)?;
             for name in topic_evidence.follow_on_per_trigger.keys() {

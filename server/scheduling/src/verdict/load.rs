@@ -62,6 +62,7 @@ pub(super) struct TopicLoad {
     pub blocked: u64,
     pub longest_blocked_ms: u64,
     pub dead_or_retrying: u64,
+    /// The number of dead letters that other triggers wait for.
     pub blocking_dead_letters: u64,
     /// This count and the next include only the partitions in which the topic has work.
     pub partitions_with_executor: usize,
@@ -132,7 +133,8 @@ fn merge_cells(cells: &mut Vec<DueCell>) {
     });
 }
 
-/// Adds up a topic's evidence from all partitions. Also returns its series.
+/// Adds up a topic's evidence from all partitions. Also returns its series, in groups whose members differ only in
+/// their ids and payloads.
 fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
     let newest = parts.iter().max_by_key(|part| part.settings_version);
     let mut load =
@@ -148,6 +150,7 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
             }) += 1;
             for (name, credit) in part.credit_by_executor {
                 load.credit += u64::from(credit);
+                // Assume one handler, unless a partition reports the executor's number.
                 load.handlers_by_executor.entry(name).or_insert(1);
             }
         }

@@ -24,6 +24,7 @@
 //! - `load`: adds up the evidence by namespace and topic, with the occurrences of series.
 //! - `model`: turns loads into findings and peaks, with the arithmetic of `queue`. Both are pure.
 //! - `text`, `metrics`: the English sentences, and the gauges.
+//! - `nights`: tests that check the verdict against random nights.
 
 mod evidence;
 mod follow_on;

@@ -196,6 +196,8 @@ impl<'a> TopicModel<'a> {
 
     /// Returns the topic's work as input for the model of a queue at `bottleneck`, with `running` jobs in flight.
     fn flow(&self, bottleneck: Bottleneck, running: u64) -> TopicFlow<'a> {
+        // A non-overlapping series skips or replaces an occurrence while the previous one has not ended, so its
+        // triggers cannot pile up.
         let unfinished_max = self.trigger_count - self.load.non_overlapping_series_triggers + running;
         TopicFlow {
             cells: &self.load.cells,
@@ -479,6 +481,7 @@ fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarg
             topic.speed_of_reached_limit().is_some() && (group.len() == 1 || reserved < smallest_executor_handlers);
         if is_limited { TopicFlow { cells: &[], running: 0, unfinished_max: 0, ..flow } } else { flow }
     });
+    // Triggers leave the queue in due order only if they are all in one lane.
     queue::missed_at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.has_several_lanes), now)
 }
 

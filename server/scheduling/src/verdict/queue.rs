@@ -1,8 +1,9 @@
 //! The arithmetic of a queue: how late work is dispatched if it must go through a bottleneck, where it also waits for
 //! earlier work.
 //!
-//! A *cell* counts the triggers that are due in one span of time: the *certain* ones, and the *possible* ones that may
-//! come in addition. Each trigger keeps the bottleneck busy for `ms_per_trigger`. With 10 ms per trigger:
+//! A *cell* ([`DueSpanCounts`]) counts the triggers that are due in one span of time, with both ends included: the
+//! *certain* ones, and the *possible* ones that may come in addition. Each trigger keeps the bottleneck busy for
+//! `ms_per_trigger`. With 10 ms per trigger:
 //!
 //! ```text
 //! due at   triggers   busy until   the last one waits about

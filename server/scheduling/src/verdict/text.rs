@@ -38,7 +38,7 @@ pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
     format!("{namespace}/{topic}: {text}")
 }
 
-/// Describes the absence of these partitions, or else of a node.
+/// Describes the partitions whose work is unknown. An empty list means that only a node is down.
 pub(super) fn describe_unavailable(partitions: &[usize]) -> String {
     match partitions {
         [] => "a node is down, so recent speeds and failures are incomplete".to_owned(),

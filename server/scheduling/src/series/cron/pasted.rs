@@ -1,5 +1,5 @@
-//! Rules as they are copied from elsewhere: in quotes, in Spring's annotation, in EventBridge's expressions, or with
-//! the `CRON_TZ=` and `@every` of Go's schedulers.
+//! Cron rules as they are copied from elsewhere: in quotes, in Spring's annotation, in the expressions of Amazon
+//! EventBridge, or with the `CRON_TZ=` and `@every` of Go's schedulers.
 
 use super::Dialect;
 

@@ -61,7 +61,7 @@ impl Pattern {
         })
     }
 
-    /// Compares two patterns that match every year.
+    /// Returns whether two patterns match the same days and times of day. Both must match every year.
     pub fn has_same_dates(&self, other: &Pattern) -> bool {
         // These 28 years contain every combination of a year's length and its first weekday.
         let mut days = Date::constant(2001, 1, 1).series(1.day()).take_while(|day| day.year() <= 2028);

@@ -29,6 +29,7 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
         months: parse_list(MONTH, months)?,
         weekdays: WEEKDAY.parse_list(question_to_star(weekdays), parse_weekday_item)?,
         years: (years != "*").then(|| parse_list(YEAR, years)).transpose()?,
+        // A date must match both fields. One of them is "?", which matches every day.
         matches_day_or_weekday: false,
     };
     if (days == "?") == (weekdays == "?") {

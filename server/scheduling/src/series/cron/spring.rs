@@ -23,6 +23,7 @@ pub fn parse(rule: &str) -> Result<Pattern, String> {
         months: parse_list(MONTH, months)?,
         weekdays: WEEKDAY.parse_list(weekdays, |item| parse_weekday_item(&item.to_ascii_uppercase()))?,
         years: None,
+        // A date must match both the day field and the weekday field.
         matches_day_or_weekday: false,
     })
 }

@@ -150,6 +150,7 @@ async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: Call
     let unreachable = node.unreachable_members();
     let mut queries = Vec::new();
     for member in members.iter().filter(|member| !unreachable.contains(&member.node)) {
+        // A node query is addressed to a partition, and every node has partition 0.
         let response = node.queries().query_node(member.node, &node.partitions()[0], query.clone());
         queries.push(tokio::time::timeout(NODE_TIMEOUT.min(call.time_left() / 2), response));
     }
