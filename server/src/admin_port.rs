@@ -68,6 +68,7 @@ async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'sta
 }
 
 async fn metrics_page(State(state): State<PageState>) -> Response {
+    // The recorder has the metrics of the whole process. Those of this node's current state follow.
     let mut page = state.metrics.render();
     page.push_str(&crate::scrape::render_metrics(&state.node).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()

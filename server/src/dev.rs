@@ -177,6 +177,7 @@ fn node_config(
     config.wait_before_bootstrap = std::time::Duration::ZERO;
     // The page `/try`, for trying out sales.
     config.serves_trial_page = true;
+    // This protects against DNS rebinding.
     config.loopback_hosts_only = true;
     config.wallet_enabled |= values.is_default("wallet.enabled");
     Ok(config)

@@ -183,6 +183,7 @@ fn parse_node_zone(text: &str) -> Result<(u64, String), &'static str> {
 
 /// Runs the command. It is public because `bosingakd-next`, the build with test hooks, calls it.
 pub fn main() -> ExitCode {
+    // jemalloc reads its settings only at startup, so its low-memory settings need a new process image.
     server::allocator::reexec_if_memory_is_low();
     match run(Arguments::parse().command) {
         Ok(code) => code,
@@ -293,6 +294,7 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     let values = read_options(file, &[])?;
     let config = Config::from_options(&values)?;
     let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
+    // A file in the working directory can hide one of the same name beside the configuration.
     values.shadowed_file_warnings().into_iter().for_each(warn);
     preflight::check_files(&config)?;
     Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);

@@ -1,4 +1,5 @@
-//! `bosingakd-next`: the same program, with crash points and a fictitious next feature level. Only tests use it.
+//! `bosingakd-next`: the same program, with a fictitious next feature level, and with *crash points*, places where a
+//! test can kill the process. Only tests use it.
 
 #[path = "main.rs"]
 mod program;

@@ -136,6 +136,7 @@ impl Server {
         tokio::task::spawn_blocking(move || {
             node.tls().reload();
             node.api_keys().reload();
+            // This file maps the ids of KakaoTalk users to their message addresses.
             commerce.reload_kakao_directory();
             tracing::info!("SIGHUP: the reload has finished; changed options need a restart");
         });
@@ -162,6 +163,7 @@ impl Server {
         tracing::info!("stopping: transferring leadership");
         let is_only_member = self.node.raft().members().len() <= 1;
         if !is_only_member && !grace.is_zero() {
+            // The result lists the partitions that this node still leads.
             match tokio::time::timeout(grace, self.node.raft().drain_before_shutdown()).await {
                 Ok(partitions) if partitions.is_empty() => {}
                 Ok(partitions) => {

@@ -73,6 +73,7 @@ impl AdminHandler {
             return Err(CallError::Refused(format!("the node there has node.id = {}", report.node)));
         }
         let cluster_partitions = self.node.partitions().len();
+        // The report has an item for every partition, even without a replica of it.
         let candidate_partitions = report.replicas.len();
         if cluster_partitions != candidate_partitions {
             return Err(CallError::Refused(format!(

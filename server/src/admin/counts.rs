@@ -1,7 +1,7 @@
 //! Counts the triggers of a partition for the status, from counters and the wheel.
 //!
-//! Firing writes no row, so a lane's counter of live triggers includes both scheduled and fired ones. The wheel counts
-//! those that are not due yet, and the difference has fired.
+//! Firing writes no row, so a lane's counter of unfinished triggers includes both scheduled and fired ones. The wheel
+//! counts those that are not due yet, and the difference has fired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -59,7 +59,6 @@ impl Query for ExecutorsQuery {
             let pool = ExecutorStatus {
                 executor: process::process_name(&session.executor, &session.subscribed).to_owned(),
                 partition: replica.number(),
-                // `topics` has only those of the `subscribed` topics that exist in this partition.
                 topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
                 subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
                 in_flight: session.in_flight,

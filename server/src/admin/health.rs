@@ -77,6 +77,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
             let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
+            // A node wants calls unless it is drained or shutting down.
             Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
         }
         name if protojson::DESCRIPTOR_POOL.get_service_by_name(name).is_some() => Some(node.is_available()),

@@ -77,6 +77,7 @@ impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
                 self.node.raft(),
                 partition.number(),
                 partition.raft_group().status().leadership.term,
+                // Pin it to no node.
                 None,
             )
             .await;
@@ -124,6 +125,7 @@ impl AdminHandler {
         });
         if drained {
             self.hand_over_to_unfit_voters().await?;
+            // A drain changes no members, but like such a change it must continue if the caller disconnects.
             self.run_membership_change(|node| async move { node.raft().drain().await }).await?;
         }
         // A disk that hangs must not make the drain hang. The task saves the change when the disk responds again.
@@ -221,6 +223,7 @@ fn choose_new_leader(status: &raft::GroupStatus, own_id: u64, to: u64, survey: &
     // `None` if the node sent no report, and empty if it is fit to lead.
     let unfit_reason = |node: u64| Some(survey.get(&node)?.as_ref().ok()?.reason_not_to_lead.as_str());
     let is_fit = |node: u64| unfit_reason(node) == Some("");
+    // `None` unless the node reports that its replica is catching up.
     let unapplied_entries = |node: u64| survey.get(&node)?.as_ref().ok()?.replica(status.partition)?.entries_behind;
     let voters = || status.replicas.iter().filter(|replica| replica.is_voter);
     let target = match to {

@@ -25,7 +25,8 @@ struct TargetNode {
 }
 
 impl MoveTargets {
-    /// Reads the nodes' health reports. With `accepts_drained`, a drained node counts as healthy.
+    /// Reads the nodes' health reports. With `accepts_drained`, a drained node, which only avoids leadership, counts as
+    /// healthy.
     pub(super) fn from_survey(survey: &Survey, accepts_drained: bool) -> MoveTargets {
         let mut targets = MoveTargets { nodes: BTreeMap::new(), partition_bytes: Vec::new() };
         for (node, report) in survey.iter().filter_map(|(node, report)| Some((*node, report.as_ref().ok()?))) {

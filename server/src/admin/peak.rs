@@ -37,6 +37,7 @@ pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHand
 /// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
 pub(super) async fn describe_if_any(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
     let threshold = node.config().peak_triggers_per_minute;
+    // The empty topic means all topics. Each cell of the response is one minute.
     let request = ForecastRequest {
         topic: String::new(),
         step: Some(wire::delay_to_proto(MINUTE)),
@@ -63,6 +64,7 @@ impl Query for BacklogQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
+        // The wheel counts only the triggers that are not due yet.
         let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
         let (not_due, topics, snapshot) = wheel.await?;
         replica.read_snapshot(&snapshot, |rows| {

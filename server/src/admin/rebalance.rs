@@ -71,6 +71,7 @@ impl ReplicaMover {
     /// Creates the mover. `calls` must include `Forecast`.
     pub(crate) fn new(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<ReplicaMover> {
         Arc::new(ReplicaMover {
+            // This also registers the query with which other nodes read this node's backlog.
             forecast_handler: peak::register_query_and_get_forecast(node, calls),
             state: Mutex::default(),
         })
@@ -244,6 +245,7 @@ impl AdminHandler {
                 Goal::Balance => planner::best_layout(&hosts, &current, replicas, goal),
                 Goal::Repair => planner::repair_avoiding(&hosts, &current, replicas, &unsuitable),
             };
+            // These partitions would span more zones if every node could take replicas.
             let short_of_zones = planner::partitions_short_of_zones(&hosts, &current, replicas, &wanted);
             (planner::moves_between(&hosts, &current, &wanted), wanted, short_of_zones, placement)
         });

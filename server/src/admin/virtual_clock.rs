@@ -181,6 +181,7 @@ fn next_stop(
         if dispatcher.dispatcher.lanes.iter().any(|lane| lane.wait_cause == Some(WaitCause::RateLimit)) {
             stops.extend(dispatcher.next_wake);
         }
+        // An outcome is undecided from the executor's report until its command is applied.
         is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided_outcomes == 0;
         renewals += dispatcher.renewals;
         statuses.push(dispatcher.dispatcher);
@@ -200,7 +201,7 @@ fn next_stop(
     if is_idle && next.is_none_or(|next| next > now) { ClockMove::UpTo(next) } else { ClockMove::NotYet }
 }
 
-/// Decides how long to wait for executors that hold work but have no session.
+/// Decides how long to wait for executors that hold work but have no open stream or poll (no *session*).
 #[derive(Debug, Default)]
 struct AbsentExecutors {
     /// The number of deliveries held by streams that have closed.

@@ -46,8 +46,8 @@ impl CheckpointHandle {
         let dropped = CancellationToken::new();
         tokio::spawn(address.clone().renew_until(dropped.clone()));
         let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
-        // During a backup, leaders pause the businesses' cross-partition steps, but only for `BACKUP_HOLD_TIMEOUT`. A
-        // later checkpoint would not be consistent with the others.
+        // During a backup, leaders pause the businesses' cross-partition steps, but only for
+        // `BACKUP_STEP_BLOCK_TIMEOUT`. A later checkpoint would not be consistent with the others.
         checkpoint.address.request(CheckpointAction::Take(index), commerce::steps::fences::BACKUP_HOLD_TIMEOUT).await?;
         Ok(checkpoint)
     }

@@ -104,6 +104,8 @@ impl AccountTotals {
         for namespace in recovery::ledger_namespaces(rows)? {
             let report = ledger::report(rows, &namespace, Timestamp::from_millis(time_ms))?;
             let totals = self.0.entry(namespace).or_default();
+            // `held` is paid for unsent gifts. `in_transit` is for gifts that are being sent, and refunds in flight.
+            // `delivered` is for sent gifts and paid orders.
             for (account, won) in [
                 ("captured_won", report.captured),
                 ("held_won", report.held),
@@ -132,6 +134,7 @@ pub(crate) fn format_cluster_id(id: u64) -> String {
 /// Returns a fingerprint that identifies the gift key without revealing it. That key is the cluster's secret for
 /// recipients' URLs, voucher codes and logins.
 pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
+    // The signature of a fixed text depends only on the key.
     vault.signed_token(&["backup"])
 }
 

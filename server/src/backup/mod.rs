@@ -53,7 +53,7 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
     }
 }
 
-/// Commits a command, even while free disk space is low.
+/// Commits a command. As one of the node's own commands, it is accepted even while free disk space is low.
 async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
     let proposal =
         partition.proposer().propose_internal(wrap_business_command::<Recovery>(DEFAULT_NAMESPACE, &command))?;
@@ -64,7 +64,7 @@ fn backup_error(error: impl std::fmt::Display) -> Error {
     Error::Internal(format!("backup: {error}"))
 }
 
-/// Writes the age of the newest backup.
+/// Writes the age of the newest backup, which partition 0 stores. The metric has no labels.
 pub(crate) fn write_age_metric(page: &mut MetricsPage, node: &Node) {
     page.begin_gauge(
         AGE_METRIC,

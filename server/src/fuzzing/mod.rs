@@ -2,7 +2,8 @@
 //!
 //! They are compiled only for this crate's tests and with the feature `fuzzing`, which a normal build does not enable.
 //!
-//! Each target returns whether its input was accepted, and panics if an invariant is broken.
+//! Each target returns whether its input was accepted, and panics if an invariant is broken. `input_count` is the
+//! number of inputs that are generated for it, and `allocated_bytes_max` applies to each of them.
 
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,7 @@ use node::time::zones::TimeZones;
 /// Every target of this crate.
 pub const TARGETS: &[Target] = &[REQUESTS, READS, LOCAL_TIME, CONFIG, UNITS];
 
-/// Requests that become commands or sessions. The first byte selects the request type.
+/// Requests that become commands or executor sessions. The first byte selects the request type.
 pub const REQUESTS: Target =
     Target::new("server-requests", requests::fuzz_writes).input_count(10_000).allocated_bytes_max(2 << 20);
 

@@ -155,6 +155,7 @@ fn fuzz_update_topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
 fn fuzz_complete(request: v1::CompleteRequest) -> bool {
     let mut accepted = false;
     for (index, outcome) in request.outcomes.into_iter().take(16).enumerate() {
+        // The index serves as the outcome's sequence number.
         accepted |= accepted_value(convert::parse_outcome(outcome, index as u64)).is_some();
     }
     accepted
@@ -253,6 +254,7 @@ fn fuzz_list_dead_letters(request: v1::ListDeadLettersRequest) -> bool {
     }
     let topic = Some(request.topic).filter(|topic| !topic.is_empty());
     let query = ListQuery { topic, limit, ..ListQuery::of_dead_letters(&namespace) };
+    // The page ends after about 1,000 scanned rows.
     let page = read::list_by_time(&*SAMPLE_STORE, &query, token.after, 1_000).expect("rows can be read");
     assert!(page.items.is_empty() && page.next.is_none());
     true

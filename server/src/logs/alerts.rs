@@ -7,11 +7,12 @@ use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// The name prefixes of the crates whose errors are unexpected. openraft is not among them, because it logs an error
-/// for every call to a node that is down.
+/// The name prefixes of the crates whose errors are unexpected. `server` also matches `server_node`, `server_rpc` and
+/// so on. openraft is not among them, because it logs an error for every call to a node that is down.
 const ALERTING_CRATES: [&str; 3] = ["server", "raft", "bosingakd"];
 
-/// Raises an alert for each error that the server logs. The source location is the alert's kind.
+/// Raises an alert for each error that the server logs. Alerts are rate-limited by their kind, which here is the source
+/// location, from `metadata.name()`.
 pub struct ErrorAlertLayer;
 
 impl<S: Subscriber> Layer<S> for ErrorAlertLayer {

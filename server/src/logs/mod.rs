@@ -1,4 +1,7 @@
 //! Sets up logging, as text or as one JSON object per line.
+//!
+//! `alerts` raises an alert for each logged error or panic. `released_targets` keeps a `log.filter` working that names
+//! the modules of earlier releases.
 
 pub mod alerts;
 mod released_targets;

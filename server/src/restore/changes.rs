@@ -73,8 +73,8 @@ pub(super) fn collect_newest_topic_settings(replicas: &mut [RestoredReplica]) ->
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
                 partition_zero.apply_command_at_level(LEVEL_0_4, Kind::DeleteTopic(command))?;
             } else {
-                // The stored settings include a partition's share of the topic's limits, so calculate that of partition
-                // 0.
+                // The stored settings include a partition's share of the topic's limits, so calculate the share of
+                // partition 0.
                 let settings = Some(even_share(&settings, 0, partitions));
                 partition_zero.apply_command(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
             }
@@ -131,7 +131,8 @@ pub(super) fn mark_possibly_sent_gifts(
 ) -> Result<usize, Error> {
     let gifts = recovery::due_unsent_gifts(&replica.rows(), now)?;
     for (namespace, gift_id) in &gifts {
-        // Derive the secret URL and code that the old cluster would have sent, because the recipient may have them.
+        // An upgrade or an erasure after the backup changes how a gift's secret URL and code are derived. Derive the
+        // other pair that the old cluster may have sent, because the recipient may have it.
         let former_secrets =
             vault.map(|vault| commerce::pre_restore_secrets(vault, &replica.rows(), feature_level, namespace, gift_id));
         let former_secrets = former_secrets.transpose()?.flatten();

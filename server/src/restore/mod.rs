@@ -188,6 +188,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     changes::pause_all_namespaces(&mut replicas, &sources.old_cluster_name, now)?;
     changes::collect_newest_topic_settings(&mut replicas)?;
     changes::collect_newest_calendars(&mut replicas)?;
+    // The vault encrypts and decrypts with the gift key.
     let vault = gift_key::open_vault(config).ok();
     for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
         if !planned {

@@ -62,6 +62,8 @@ pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<Walle
         wallet::for_each_order_movement(
             &replica.rows(),
             |namespace, user, debit_id, Movement { reference, at: changed_at_ms, .. }| {
+                // `reference` is the id of the payment, which for an order consists of the ids of the sale and the
+                // order.
                 if subject::parse_order(&reference)
                     .is_some_and(|(sale, _)| may_lack_change(replica_of(&namespace, sale), changed_at_ms))
                 {

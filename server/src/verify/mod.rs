@@ -133,6 +133,7 @@ fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
 impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_fine(&self) -> bool {
+        // A finding without damage is harmless.
         self.file_findings.iter().all(|finding| finding.damage.is_none())
             && self.partitions.iter().all(PartitionCheck::is_fine)
     }

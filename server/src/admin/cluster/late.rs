@@ -49,6 +49,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
                 Ok(remote) => response.triggers.extend(remote.triggers),
                 Err(error) => {
                     tracing::debug!(node, %error, "cannot get a node's late triggers");
+                    // `missing` lists the nodes whose triggers are not in the response.
                     response.missing.push(node);
                 }
             }

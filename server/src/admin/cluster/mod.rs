@@ -90,7 +90,7 @@ impl ClusterService for AdminHandler {
         &self,
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
-        // This is no stream, but like a stream's item it gets the full timeout.
+        // A drain can be slow, so it gets the whole timeout of a membership change.
         let call = Call::for_stream_item(request.metadata(), MEMBERSHIP_CHANGE_TIMEOUT);
         Ok(Response::new(self.drain_or_undrain(request.into_inner(), call).await?))
     }

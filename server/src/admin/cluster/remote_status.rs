@@ -40,6 +40,7 @@ pub(super) fn fill_remote_partitions(
     remote: &[PartitionStatus],
     survey: &Survey,
 ) {
+    // The members of each group come from the health report that knows them best.
     for (local_status, group) in partitions.iter_mut().zip(report::group_statuses(node, survey)) {
         if node.raft().groups()[local_status.partition as usize].has_usable_replica() {
             continue;

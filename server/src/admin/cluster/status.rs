@@ -68,6 +68,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
             endpoint: member.endpoint,
             peer_endpoint: member.peer_endpoint,
             reachable: !unreachable.contains(&member.node),
+            // A drained node keeps running, but avoids leadership.
             draining: match survey.get(&member.node) {
                 Some(Ok(report)) => report.drained,
                 _ => self.node.cluster().drained_nodes.contains(member.node),

@@ -108,6 +108,7 @@ impl NodeQuery for ScrubQuery {
 async fn collect_reports(node: &Node, query: &ScrubQuery, timeout: Duration) -> Vec<(u64, ScrubReport)> {
     let unreachable = &node.unreachable_members();
     let query_node = |id: u64| async move {
+        // A node query is addressed to a partition, and every node has partition 0.
         let response =
             tokio::time::timeout(timeout, node.queries().query_node(id, &node.partitions()[0], query.clone()));
         let report = if unreachable.contains(&id) { None } else { response.await.ok().and_then(Result::ok) };
@@ -160,7 +161,7 @@ pub(crate) async fn write_metric(page: &mut MetricsPage, node: &Node) {
         "bosingak_erased_data_overdue_seconds",
         "Time for which erased data has stayed in this node's files beyond storage.erase_within, or 0.",
     );
-    // A disk that hangs must not hold up the other metrics.
+    // A disk that hangs must not hold up the other metrics. The empty list requires no applied index of any replica.
     if let Ok(pending) = tokio::time::timeout(LONG_SURVEY_TIMEOUT, PendingScrubs::read(node, Vec::new())).await {
         let overdue = pending
             .oldest_erasure()

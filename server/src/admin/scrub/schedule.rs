@@ -90,6 +90,7 @@ pub(super) async fn run(node: Node, control: Arc<ScrubControl>, forecast_handler
 struct ScrubTask {
     node: Node,
     control: Arc<ScrubControl>,
+    /// The handler of the API call that forecasts due triggers, in which peaks are found.
     forecast_handler: Arc<CallHandler>,
 }
 
