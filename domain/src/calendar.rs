@@ -1,7 +1,8 @@
 //! Calendars: named sets of days on which series do not run.
 //!
 //! Partition 0 decides each change and gives it a version. The leader of every other partition copies the newest
-//! version with [`Kind::Copy`], so a series only reads its own partition. Apply treats dates as sortable text.
+//! version with [`CommandKind::StoreIfNewer`], so a series only reads its own partition. Apply treats dates as sortable
+//! text.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -52,13 +53,13 @@ pub struct Calendar {
 pub struct Command {
     #[prost(string, tag = "1")]
     pub id: String,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5")]
-    pub kind: Option<Kind>,
+    #[prost(oneof = "CommandKind", tags = "2, 3, 4, 5")]
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command. All but `Copy` are for partition 0.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     #[prost(message, tag = "2")]
     Put(Put),
     #[prost(message, tag = "3")]
@@ -67,7 +68,7 @@ pub enum Kind {
     Delete(()),
     /// Stores this calendar, unless the partition has the same or a newer version.
     #[prost(message, tag = "5")]
-    Copy(Calendar),
+    StoreIfNewer(Calendar),
 }
 
 /// Creates a calendar, or replaces its days.
@@ -95,10 +96,10 @@ pub struct Update {
 
 /// The business of calendars. Its answer is the calendar after the command.
 #[derive(Clone, Copy, Debug)]
-pub struct Calendars;
+pub struct CalendarBusiness;
 
-impl Business for Calendars {
-    const NUMBER: u32 = 10;
+impl Business for CalendarBusiness {
+    const ID_IN_LOG: u32 = 10;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Calendar;
@@ -107,7 +108,7 @@ impl Business for Calendars {
         let before = get_or_empty(cx, cx.namespace(), &command.id)?;
         let empty = Calendar { id: command.id, version: before.version, ..Calendar::default() };
         let after = match command.kind {
-            Some(Kind::Put(put)) => {
+            Some(CommandKind::Put(put)) => {
                 let after = Calendar { days: put.days, ..empty };
                 // A retry of a successful request expects the old version. So a request that changes nothing passes
                 // with any version.
@@ -120,11 +121,11 @@ impl Business for Calendars {
                 }
                 check_size("days", after)?
             }
-            Some(Kind::Update(_)) if before.is_deleted => return Err(Refusal::not_found("calendar").into()),
-            Some(Kind::Update(update)) => check_size("add", apply_update(before.clone(), update))?,
-            Some(Kind::Delete(())) => Calendar { is_deleted: empty.id != KOREAN_HOLIDAYS_ID, ..empty },
-            Some(Kind::Copy(copy)) if copy.version > before.version => return save(cx, copy),
-            Some(Kind::Copy(_)) => return Ok(CommandOutcome::replayed(before)),
+            Some(CommandKind::Update(_)) if before.is_deleted => return Err(Refusal::not_found("calendar").into()),
+            Some(CommandKind::Update(update)) => check_size("add", apply_update(before.clone(), update))?,
+            Some(CommandKind::Delete(())) => Calendar { is_deleted: empty.id != KOREAN_HOLIDAYS_ID, ..empty },
+            Some(CommandKind::StoreIfNewer(copy)) if copy.version > before.version => return save(cx, copy),
+            Some(CommandKind::StoreIfNewer(_)) => return Ok(CommandOutcome::replayed(before)),
             None => return Err(DomainError::Halt("a calendar command that this build does not know".into())),
         };
         if after == before {
@@ -154,13 +155,13 @@ pub fn list_including_deleted(rows: &dyn Read, namespace: &str) -> Result<Vec<Ca
 
 /// Returns how often the calendars of a namespace have changed in this partition.
 pub fn change_count(rows: &dyn Read, namespace: &str) -> Result<u64, StoreError> {
-    Ok(stored::read(rows, "calendar changes", &keys::calendar_changes(namespace))?.unwrap_or(0))
+    Ok(stored::read(rows, "calendar changes", &keys::calendar_change_count(namespace))?.unwrap_or(0))
 }
 
 /// Returns [`change_count`] for every namespace that has had a calendar.
 pub fn change_counts_by_namespace(rows: &dyn Read) -> Result<BTreeMap<String, u64>, StoreError> {
     let mut counts = Vec::new();
-    rows.scan(&[keys::CALENDAR_CHANGES], &[keys::CALENDAR_CHANGES + 1], &mut |key, value| {
+    rows.scan(&[keys::CALENDAR_CHANGE_COUNT], &[keys::CALENDAR_CHANGE_COUNT + 1], &mut |key, value| {
         counts.push(stored::decode::<u64>("calendar changes", value).map(|count| (keys::namespace_of(key), count)));
         ControlFlow::Continue(())
     })?;
@@ -210,8 +211,8 @@ fn check_calendar_limit(cx: &Context) -> Result<(), DomainError> {
 
 fn save(cx: &mut Context, calendar: Calendar) -> Result<CommandOutcome<Calendar>, DomainError> {
     let count = change_count(cx, cx.namespace())? + 1;
-    cx.put(&keys::calendar_changes(cx.namespace()), &count)?;
+    cx.put(&keys::calendar_change_count(cx.namespace()), &count)?;
     cx.put(&keys::calendar(cx.namespace(), &calendar.id), &calendar)?;
-    cx.notify_watchers_in(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
+    cx.notify_watchers_in_namespace(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
     Ok(CommandOutcome::applied(calendar))
 }

@@ -31,7 +31,7 @@
 //!
 //! - [`wallet`], the best example to follow, and [`sale`], the largest.
 //! - [`gift`], with [`product`], [`gifticon`] (the formats of codes) and [`shop`]. Most of their commands are variants
-//!   of [`Kind`] and do not use [`Business`]. That style is frozen, because logs store it.
+//!   of [`CommandKind`] and do not use [`Business`]. That style is frozen, because logs store it.
 //! - [`users`], [`series`] with [`calendar`], [`debounce`], [`shifts`] (recent bulk moves of due times), [`audit`] and
 //!   [`recovery`] (for backups and restores).
 //!
@@ -82,7 +82,7 @@ pub use base::context::Context;
 pub use base::refusal::{Detail, Reason, Refusal};
 pub use base::user_id::check_user_id;
 pub use base::{keys, refusal, secret, stored, subject, tag_id, text, triggers};
-pub use routing::command::{Command, Kind};
+pub use routing::command::{Command, CommandKind};
 pub use routing::reply::Reply;
 pub use routing::{command, remote, results};
 
@@ -103,7 +103,7 @@ impl Domain for Domains {
         match kind {
             // A `Reply` takes kilobytes, because it has room for every record. The commands of a `Business` do not need
             // one.
-            Kind::Business(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
+            CommandKind::Business(envelope) => Ok(reply::encode_business_reply(registry::apply(cx, envelope)?).into()),
             kind => Ok(command::apply(cx, kind)?.encode_to_vec().into()),
         }
     }
@@ -112,7 +112,7 @@ impl Domain for Domains {
         let kind = decode_command(namespace, body)?;
         let cx = &mut Context::new(cx, namespace);
         match kind {
-            Kind::Business(envelope) => registry::apply(cx, envelope).map(drop),
+            CommandKind::Business(envelope) => registry::apply(cx, envelope).map(drop),
             kind => command::apply(cx, kind).map(drop),
         }
     }
@@ -127,12 +127,12 @@ impl Domain for Domains {
     fn on_dead_letter(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
         // A dead letter cannot be rejected, so this context skips any trigger that cannot be scheduled.
         let mut cx = Context::for_dead_letter(cx, namespace);
-        match (triggers::TriggerOwner::from_trigger_id(id), triggers::parse_id(id)) {
-            (Some(triggers::TriggerOwner::Gift), Some(trigger)) => gift::handle_dead_letter(&mut cx, id, &trigger),
-            (Some(triggers::TriggerOwner::Order), Some(trigger)) => {
+        match (triggers::OwningRecordKind::from_trigger_id(id), triggers::parse_id(id)) {
+            (Some(triggers::OwningRecordKind::Gift), Some(trigger)) => gift::handle_dead_letter(&mut cx, id, &trigger),
+            (Some(triggers::OwningRecordKind::Order), Some(trigger)) => {
                 sale::handle_order_dead_letter(&mut cx, id, &trigger)
             }
-            (Some(triggers::TriggerOwner::Sale), Some(trigger)) => {
+            (Some(triggers::OwningRecordKind::Sale), Some(trigger)) => {
                 sale::handle_timer_dead_letter(&mut cx, id, &trigger)
             }
             (None, _) => series::replace_dead_lettered_timer(&mut cx, id),
@@ -140,10 +140,10 @@ impl Domain for Domains {
             // the lock in the list of terminals.
             (
                 Some(
-                    triggers::TriggerOwner::Gift
-                    | triggers::TriggerOwner::Order
-                    | triggers::TriggerOwner::Sale
-                    | triggers::TriggerOwner::Shop,
+                    triggers::OwningRecordKind::Gift
+                    | triggers::OwningRecordKind::Order
+                    | triggers::OwningRecordKind::Sale
+                    | triggers::OwningRecordKind::Shop,
                 ),
                 _,
             ) => Ok(()),
@@ -151,7 +151,7 @@ impl Domain for Domains {
     }
 }
 
-fn decode_command(namespace: &str, body: &Bytes) -> Result<Kind, DomainError> {
+fn decode_command(namespace: &str, body: &Bytes) -> Result<CommandKind, DomainError> {
     let command = Command::decode(body.clone())
         .map_err(|error| DomainError::Halt(format!("business command cannot be decoded: {error}")))?;
     let Some(kind) = command.kind else {

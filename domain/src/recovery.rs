@@ -18,7 +18,7 @@ use crate::gift::{self, Gift, GiftSecrets, State};
 
 /// The business of backups and restores.
 #[derive(Clone, Copy, Debug)]
-pub struct Recovery;
+pub struct BackupRestoreBusiness;
 
 /// Records a backup or repairs a restored gift. An empty command changes nothing: a backup proposes it to advance a
 /// partition's time.
@@ -63,8 +63,8 @@ struct LastBackup {
     pub at: u64,
 }
 
-impl Business for Recovery {
-    const NUMBER: u32 = 5;
+impl Business for BackupRestoreBusiness {
+    const ID_IN_LOG: u32 = 5;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = ();
@@ -179,7 +179,7 @@ mod tests {
             pre_restore_link_hash: "l".into(),
             pre_restore_code_hash: "c".into(),
             is_link_lost: true,
-            sent_anew_at: 2,
+            new_link_decided_at: 2,
             holder_number_after_renewal: 3,
         };
         assert_eq!(
@@ -187,6 +187,6 @@ mod tests {
             [0xe2, 3, 12, 10, 1, b'l', 18, 1, b'c', 24, 1, 32, 2, 40, 3]
         );
         assert_eq!(stored::encode(&LastBackup { at: 3 }), [1, 8, 3]);
-        assert_eq!(Gift { restored_at: 4, ..Gift::default() }.encode_to_vec(), [0xc0, 2, 4]);
+        assert_eq!(Gift { restored_while_due_at: 4, ..Gift::default() }.encode_to_vec(), [0xc0, 2, 4]);
     }
 }

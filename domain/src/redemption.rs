@@ -27,7 +27,7 @@ const USES_MAX: u32 = 10_000;
 
 /// An API key of the role `shop`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct ShopKey {
+pub struct ShopApiKey {
     /// The id of the key.
     #[prost(string, tag = "1")]
     pub id: String,
@@ -36,7 +36,7 @@ pub struct ShopKey {
     pub shop: String,
 }
 
-impl ShopKey {
+impl ShopApiKey {
     /// Returns whether a use that is recorded with `key_id` and `shop` was made by this key, or by the shop that this
     /// key is bound to.
     pub(crate) fn is_same_key_or_shop(&self, key_id: &str, shop: &str) -> bool {
@@ -46,12 +46,12 @@ impl ShopKey {
 
 /// Returns the rejection of a shop key that returns the use of another shop.
 pub(crate) fn other_shops_use_error() -> Refusal {
-    Refusal::with_reason("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
+    Refusal::from_public_reason("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
 }
 
-pub(crate) fn use_returned_error(at: u64) -> Refusal {
+pub(crate) fn redemption_already_undone_error(at: u64) -> Refusal {
     let text = "the use with this request id was returned: a new use needs a new id";
-    Refusal::with_reason("USE_RETURNED", text, [Detail::timestamp("returnedAt", at)])
+    Refusal::from_public_reason("USE_RETURNED", text, [Detail::timestamp("returnedAt", at)])
 }
 
 /// The calls of one shop with one code. A key that is bound to no shop counts as a shop of its own.
@@ -75,14 +75,14 @@ impl ShopCallAllowance {
     pub fn load(
         cx: &Context,
         code_hash: &[u8],
-        caller: Option<&ShopKey>,
+        caller: Option<&ShopApiKey>,
         idempotency_row_key: impl FnOnce(&[u8]) -> Vec<u8>,
     ) -> Result<Self, DomainError> {
         let Some(caller) = caller.filter(|_| cx.has_feature_level_4()) else {
             return Ok(ShopCallAllowance { row_key: None, calls: CallCounts::default() });
         };
         let id = if caller.shop.is_empty() { caller.id.clone() } else { String::new() };
-        let shop = ShopKey { id, shop: caller.shop.clone() }.encode_to_vec();
+        let shop = ShopApiKey { id, shop: caller.shop.clone() }.encode_to_vec();
         // The digest is longer than a request id, so the two cannot collide in their shared table.
         let digest = Sha256::new().chain_update(code_hash).chain_update(shop).finalize();
         let key = idempotency_row_key(&digest);
@@ -94,13 +94,13 @@ impl ShopCallAllowance {
     }
 
     /// Counts a new use, or rejects it with the advice `remedy`.
-    pub fn count_use(mut self, cx: &mut Context, remedy: &str) -> Result<(), DomainError> {
+    pub fn count_use_or_reject(mut self, cx: &mut Context, remedy: &str) -> Result<(), DomainError> {
         if self.is_exhausted() {
             let CallCounts { uses, returns } = self.calls;
             let text =
                 format!("this shop has reached its limit for the code (uses: {uses}, returns: {returns}): {remedy}");
             let details = [Detail::text("uses", uses), Detail::text("returns", returns)];
-            return Err(Refusal::with_reason("LIMIT_REACHED", text, details).into());
+            return Err(Refusal::from_public_reason("LIMIT_REACHED", text, details).into());
         }
         self.calls.uses += 1;
         self.save(cx)

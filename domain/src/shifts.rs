@@ -57,10 +57,10 @@ pub struct Command {
 
 /// The business of shifts.
 #[derive(Clone, Copy, Debug)]
-pub struct Shifts;
+pub struct ShiftBusiness;
 
-impl Business for Shifts {
-    const NUMBER: u32 = 20;
+impl Business for ShiftBusiness {
+    const ID_IN_LOG: u32 = 20;
     const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = Command;
     type Answer = ();

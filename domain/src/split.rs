@@ -72,7 +72,7 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         | SALE | ITEM | ITEM_COUNTS | ORDER | UNPAID_ORDER | BUYER_UNITS | SEAT | ORDER_NEEDING_REVIEW | ORDER_WITH_UNKNOWN_PAYMENT
         | LINE_COUNTERS | PLACE_IN_LINE | LINE_LEAVERS
         | WALLET | WALLET_MOVEMENT | WALLET_HISTORY
-        | SERIES | SERIES_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
+        | SERIES | SERIES_THAT_KEEPS_SKIPPING | DEBOUNCE => SplitRule::BySlot(IdLocation::Key),
         PAYMENT | ARCHIVED_PAYMENT | IDEMPOTENCY_RECORD | VOUCHER_USE
         | VOUCHER_REQUEST => SplitRule::BySlot(IdLocation::SubjectInKey),
         GIFT_OF_SENDER | GIFT_OF_LINK | GIFT_OF_CODE => SplitRule::BySlot(IdLocation::GiftInValue),
@@ -82,10 +82,10 @@ fn rule_for_table(tag: u8) -> Option<SplitRule> {
         LOGIN => SplitRule::BySlot(IdLocation::UserInValue),
         PENDING_ERASURE => SplitRule::BySlot(IdLocation::ErasedUser),
         UNSETTLED_GIFT => SplitRule::BySlot(IdLocation::UnsettledGift),
-        CALENDAR | CALENDAR_CHANGES | GIFT_BACKFILL => SplitRule::Copied,
+        CALENDAR | CALENDAR_CHANGE_COUNT | GIFT_BACKFILL_PROGRESS => SplitRule::Copied,
         // These are only read as sums over all partitions. The journal could not be divided anyway: its entry for a
         // wallet does not name the user.
-        LEDGER_JOURNAL | LEDGER_DAY | SEND_OUTCOMES | PAYMENT_OUTCOMES | SERIES_NOT_RUN => SplitRule::LeftWithParent,
+        LEDGER_JOURNAL | LEDGER_DAY | SEND_OUTCOME_COUNTER | PAYMENT_OUTCOME_COUNTER | SERIES_NOT_RUN_COUNTER => SplitRule::LeftWithParent,
         // These belong to partition 0.
         AUDIT | LAST_BACKUP | GIFT_RETENTION => SplitRule::LeftWithParent,
         // A bulk shift moves the due times of many triggers, and is recorded with the token of its preview. Those
@@ -116,12 +116,12 @@ fn split_table(split: &mut Split<'_>, tag: u8) -> Result<(), StoreError> {
 fn child_of_row(split: &Split<'_>, id_location: IdLocation, key: &[u8], value: &[u8]) -> Result<usize, StoreError> {
     let child_of_id = |id: &str| split.child_of(RowOwner::Id { namespace: &keys::namespace_of(key), id });
     let child_of_user = |id: &str| split.child_of(RowOwner::HashSlot(slot_of_user(id)?));
-    let first_field = || keys::text_fields(key).0;
+    let first_field = || keys::two_texts_after_namespace(key).0;
     match id_location {
         IdLocation::Key => child_of_id(&first_field()),
         IdLocation::SubjectInKey => {
             let subject = first_field();
-            child_of_id(subject::parse_order(&subject).map_or(subject.as_str(), |(sale, _)| sale))
+            child_of_id(subject::parse_sale_and_order(&subject).map_or(subject.as_str(), |(sale, _)| sale))
         }
         IdLocation::GiftInIndex => child_of_id(keys::gift_index_fields(key).unwrap_or_default().1),
         IdLocation::GiftInValue => child_of_id(&String::from_utf8_lossy(value)),
@@ -213,9 +213,9 @@ mod tests {
         let parent = vec![
             keys::ledger_journal(NS, time, made, 0),
             keys::ledger_day(NS, 1, 2),
-            keys::send_outcomes(NS, "SENT"),
-            keys::payment_outcomes(NS, "toss", "captured"),
-            keys::series_not_run(NS, "overlap"),
+            keys::send_outcome_counter(NS, "SENT"),
+            keys::payment_outcome_counter(NS, "toss", "captured"),
+            keys::series_not_run_counter(NS, "overlap"),
             keys::audit(5, 9),
             vec![keys::LAST_BACKUP],
             keys::gift_retention(NS),
@@ -223,8 +223,8 @@ mod tests {
         ];
         let gift = vec![
             keys::gift(NS, "gift"),
-            keys::gift_of_day(NS, 256, "gift"),
-            keys::gift_of_phone(NS, "+821012345678", "gift"),
+            keys::gift_day_index(NS, 256, "gift"),
+            keys::gift_phone_index(NS, "+821012345678", "gift"),
             keys::prepared_gift(NS, "gift"),
             keys::gift_needing_review(NS, "gift"),
             keys::notifications(NS, "gift"),
@@ -233,8 +233,11 @@ mod tests {
             keys::archived_payment(NS, "gift"),
             keys::idempotency_record(NS, "gift", &hash),
         ];
-        let gift_indexes =
-            vec![keys::gift_of_sender(NS, "kim", made), keys::gift_of_link(NS, &hash), keys::gift_of_code(NS, &hash)];
+        let gift_indexes = vec![
+            keys::gift_sender_index(NS, "kim", made),
+            keys::gift_link_index(NS, &hash),
+            keys::gift_code_index(NS, &hash),
+        ];
         let unsettled = stored::encode(&UnsettledGift { namespace: NS.into(), gift_id: "gift".into() });
         let sale = vec![
             keys::sale(NS, "sale"),
@@ -263,7 +266,7 @@ mod tests {
             keys::wallet_movement(NS, "a=b", "1 0 charge"),
             keys::wallet_history(NS, "a=b", 9),
             keys::series(NS, "a=b"),
-            keys::series_skipping(NS, "a=b"),
+            keys::series_that_keeps_skipping(NS, "a=b"),
             keys::debounce(NS, "a=b"),
         ];
         let wallet = vec![
@@ -289,8 +292,8 @@ mod tests {
     fn every_table_has_a_rule_that_keeps_its_rows_with_their_record() {
         let copied = [
             (keys::calendar(NS, "office"), vec![1]),
-            (keys::calendar_changes(NS), vec![2]),
-            (vec![keys::GIFT_BACKFILL], vec![3]),
+            (keys::calendar_change_count(NS), vec![2]),
+            (vec![keys::GIFT_BACKFILL_PROGRESS], vec![3]),
         ];
         let parent = store(own_rows().concat().into_iter().chain(copied.clone()));
         let examples: BTreeSet<u8> = parent.rows().keys().map(|key| key[0]).collect();

@@ -36,7 +36,7 @@ pub struct Delivery {
 /// A handler's connection to the executor that runs it. Dropping it shows the executor that the handler has ended.
 pub(crate) trait JobHandle: Debug + Send + Sync + RefUnwindSafe {
     /// Returns whether the executor is shutting down.
-    fn is_draining(&self) -> bool {
+    fn is_shutting_down(&self) -> bool {
         false
     }
 
@@ -106,7 +106,7 @@ impl Delivery {
 
     /// Returns whether [`Delivery::snooze`] or [`Delivery::throttled`] was called on this delivery or on a clone of it.
     pub fn is_snoozed(&self) -> bool {
-        self.report_extras.lock().is_snoozed()
+        self.report_extras.lock().has_created_snooze()
     }
 
     /// Declares that neither this delivery nor an earlier one had any effect, so that the next one need not check: see
@@ -176,9 +176,9 @@ impl Delivery {
     }
 
     /// Returns the outcome of work that the executor's shutdown has interrupted, or `None` if there is no shutdown.
-    pub(crate) fn outcome_if_interrupted(&self, reason: &str) -> Option<Outcome> {
-        let is_draining = self.job_handle.as_ref().is_some_and(|job_handle| job_handle.is_draining());
-        is_draining.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
+    pub(crate) fn outcome_if_shutting_down(&self, reason: &str) -> Option<Outcome> {
+        let is_shutting_down = self.job_handle.as_ref().is_some_and(|job_handle| job_handle.is_shutting_down());
+        is_shutting_down.then(|| self.delayed_retry(DelayKind::Interrupted, SNOOZE_MIN, reason.to_owned()))
     }
 
     /// Asks the executor not to drop the handler at a shutdown, but to set the returned channel to `true`. The handler

@@ -94,7 +94,7 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
         None => client::Client::builder().endpoints([args.address.as_deref().unwrap_or("http://127.0.0.1:7300")]),
     };
     if let Some(path) = &args.api_key_file {
-        let key = input::file::read_text(path).map(|text| input::text::normalize_ascii(&text));
+        let key = input::file::read_text(path).map(|text| input::text::fold_lookalikes_and_trim(&text));
         builder = builder.api_key(key.with_context(|| format!("--api-key-file {}", path.display()))?);
     }
     let client = builder.connect_lazy()?;

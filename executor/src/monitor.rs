@@ -67,7 +67,7 @@ impl ConnectionMonitor {
     ///
     /// A permanent error is reported at once, and so is an executor that cannot reach any node at its start. Other
     /// problems are reported after [`REPORT_TRANSIENT_AFTER`]. A report is then repeated once a minute.
-    pub(crate) fn poll(&mut self, now: Duration, disconnected: Option<&[u32]>) -> Option<TroubleNotice> {
+    pub(crate) fn take_due_notice(&mut self, now: Duration, disconnected: Option<&[u32]>) -> Option<TroubleNotice> {
         if disconnected.is_some_and(<[u32]>::is_empty) {
             self.lookup_error = None;
             self.stream_errors.clear();
@@ -96,7 +96,7 @@ impl ConnectionMonitor {
         Some(TroubleNotice::Trouble(trouble))
     }
 
-    /// Returns the time at which to call [`ConnectionMonitor::poll`] if no event occurs.
+    /// Returns the time at which to call [`ConnectionMonitor::take_due_notice`] if no event occurs.
     pub(crate) fn wake_at(&self) -> Option<Duration> {
         let failing_since = self.failing_since?;
         Some(
@@ -150,7 +150,7 @@ mod tests {
 
     /// Polls once a second, and returns each report with its time.
     fn polled(monitor: &mut ConnectionMonitor, seconds: std::ops::Range<u32>, missing: Option<&[u32]>) -> Vec<String> {
-        let notices = seconds.filter_map(|second| Some((second, monitor.poll(second * S, missing)?)));
+        let notices = seconds.filter_map(|second| Some((second, monitor.take_due_notice(second * S, missing)?)));
         notices
             .map(|(second, notice)| match notice {
                 TroubleNotice::Trouble(trouble) => format!("{second} {}", trouble.message),

@@ -87,7 +87,7 @@ pub(crate) fn innermost_cause(error: &reqwest::Error) -> String {
 }
 
 /// Formats a time as RFC 3339, in UTC and with milliseconds.
-pub(crate) fn rfc3339(time: SystemTime) -> String {
+pub(crate) fn format_rfc3339(time: SystemTime) -> String {
     match jiff::Timestamp::try_from(time) {
         Ok(timestamp) => format!("{timestamp:.3}"),
         // This fails only after the year 9999, when no trigger can be due.

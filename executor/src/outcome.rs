@@ -131,7 +131,7 @@ impl ReportExtras {
     }
 
     /// Returns whether the handler has created a retry that uses no attempt.
-    pub fn is_snoozed(&self) -> bool {
+    pub fn has_created_snooze(&self) -> bool {
         self.retries.iter().any(|retry| retry.kind != DelayKind::AtLeast)
     }
 

@@ -22,7 +22,7 @@ pub(crate) fn golden_folder(name: &str) -> Golden {
 
 pub(crate) fn sample_membership() -> types::Membership {
     let member =
-        |node: u64| types::Member { node, endpoint: format!("c{node}:1"), peer_endpoint: format!("p{node}:2") };
+        |node: u64| types::Member { node, client_endpoint: format!("c{node}:1"), peer_endpoint: format!("p{node}:2") };
     // A replica's id has its node's id in the upper 32 bits.
     let ids: Vec<u64> = (1..=4).map(|node| node << 32 | 1).collect();
     let nodes: BTreeMap<u64, types::Member> = ids.iter().map(|id| (*id, member(id >> 32))).collect();
@@ -36,26 +36,28 @@ pub(crate) fn sample_membership() -> types::Membership {
 fn small_files_are_read_and_written_the_same() {
     let mut golden = golden_folder("files");
     let dir = tempfile::tempdir().unwrap();
-    let current = CurrentFile { replica_id: 7 << 32 | 1, incarnation: 2, rows_dir_number: 13 };
+    let current = CurrentFile { replica_id: 7 << 32 | 1, replicas_created: 2, rows_dir_number: 13 };
     let group_dir = GroupDir::new(dir.path().join("0"));
     std::fs::create_dir(dir.path().join("0")).unwrap();
     group_dir.write_current_file(&current).unwrap();
-    let golden_bytes = golden.bytes("current", &std::fs::read(group_dir.current_file_path()).unwrap());
+    let golden_bytes =
+        golden.assert_matches_and_read("current", &std::fs::read(group_dir.current_file_path()).unwrap());
     std::fs::write(group_dir.current_file_path(), golden_bytes).unwrap();
     assert_eq!(group_dir.read_current_file().unwrap(), Some(current));
 
     // The cluster's name, the node's id and the number of partitions. `&[]`: the log has no groups.
     let open = |dir: &Path| crate::identity::tests::open(dir, ("berlin", 7, 16), &[]).unwrap();
-    let identity = open(dir.path());
-    identity.record_sender(3 << 32 | 1).unwrap();
-    drop(identity);
+    let data_directory = open(dir.path());
+    data_directory.record_sender_durably(3 << 32 | 1).unwrap();
+    drop(data_directory);
     let other = tempfile::tempdir().unwrap();
     for name in ["NODE", "HEARD"] {
-        let golden_bytes = golden.bytes(&name.to_lowercase(), &std::fs::read(dir.path().join(name)).unwrap());
+        let golden_bytes =
+            golden.assert_matches_and_read(&name.to_lowercase(), &std::fs::read(dir.path().join(name)).unwrap());
         std::fs::write(other.path().join(name), golden_bytes).unwrap();
     }
     assert!(open(other.path()).has_heard_from_replica(3 << 32 | 1));
-    golden.done();
+    golden.assert_all_files_used();
 }
 
 /// Fails if the key or the encoding of the applied log id, the membership or a counter changes.
@@ -74,7 +76,7 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     let store = Store::open_standalone(dir.path(), &config, None).unwrap();
     store.write(batch).unwrap();
     let golden_values = [("applied", [0, 1].as_slice()), ("membership", &[0, 2]), ("counter", &[7])]
-        .map(|(name, key)| golden.bytes(name, &store.get(key).unwrap().unwrap()));
+        .map(|(name, key)| golden.assert_matches_and_read(name, &store.get(key).unwrap().unwrap()));
     drop(store);
 
     let dir = tempfile::tempdir().unwrap();
@@ -92,7 +94,7 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     batch.add_to_counter(&[7], 7);
     store.write(batch).unwrap();
     assert_eq!(store.get(&[7]).unwrap().unwrap(), 2i64.to_le_bytes()[..]);
-    golden.done();
+    golden.assert_all_files_used();
 }
 
 /// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies,
@@ -213,13 +215,13 @@ fn peer_messages_are_read_and_written_the_same() {
     let mut golden = golden_folder("peer");
     for (name, body) in sample_peer_messages() {
         let frame = wire::Frame { group: 3, to: 5, from: 9, session: 11, seq: 12, body: Some(body) };
-        let golden_bytes = golden.bytes(name, &frame.encode_to_vec());
+        let golden_bytes = golden.assert_matches_and_read(name, &frame.encode_to_vec());
         assert_eq!(wire::Frame::decode(&golden_bytes[..]).unwrap(), frame, "{name}");
     }
     for (name, body) in sample_snapshot_messages() {
         let frame = wire::SnapshotFrame { body: Some(body) };
-        let golden_bytes = golden.bytes(&format!("snapshot-{name}"), &frame.encode_to_vec());
+        let golden_bytes = golden.assert_matches_and_read(&format!("snapshot-{name}"), &frame.encode_to_vec());
         assert_eq!(wire::SnapshotFrame::decode(&golden_bytes[..]).unwrap(), frame, "{name}");
     }
-    golden.done();
+    golden.assert_all_files_used();
 }

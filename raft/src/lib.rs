@@ -101,7 +101,7 @@ pub use group::placement::Placement;
 pub use group::{AppliedProposal, Group, PendingProposal};
 pub use log::LogConfig;
 pub use machine::{CommittedEntry, StateMachine};
-pub use net::admission::Admission;
+pub use net::handshake_check::HandshakeCheck;
 pub use net::transport::{AcceptedConnection, Connection, PlainTcp, Transport};
 pub use node::{CallHandler, CheckpointConfig, Config, Node, Timing, scrub};
 pub use raft_tuning::fitness;

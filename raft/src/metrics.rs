@@ -16,7 +16,7 @@ const APPLIED_INDEX: &str = "bosingak_raft_applied_index";
 const CHECKPOINT_INDEX: &str = "bosingak_raft_checkpoint_index";
 const PURGED_INDEX: &str = "bosingak_raft_purged_index";
 const PROPOSALS: &str = "bosingak_raft_proposals_total";
-const READS: &str = "bosingak_raft_read_barriers_total";
+const READ_BARRIERS: &str = "bosingak_raft_read_barriers_total";
 const APPLIED_TOTAL: &str = "bosingak_raft_applied_entries_total";
 const APPLY_SECONDS: &str = "bosingak_raft_apply_seconds";
 const CHECKPOINT_SECONDS: &str = "bosingak_raft_checkpoint_seconds";
@@ -43,7 +43,7 @@ pub fn describe() {
     describe_gauge!(CHECKPOINT_INDEX, "Index of the last entry in the newest durable checkpoint. Labels: partition.");
     describe_gauge!(PURGED_INDEX, "Index of the last entry purged from the log. Labels: partition.");
     describe_counter!(PROPOSALS, "Proposals by outcome: applied, refused or unknown. Labels: partition, outcome.");
-    describe_counter!(READS, "Read barriers (ok or failed); many reads share one. Labels: partition, outcome.");
+    describe_counter!(READ_BARRIERS, "Read barriers (ok or failed); many reads share one. Labels: partition, outcome.");
     describe_counter!(APPLIED_TOTAL, "Applied log entries. Labels: partition.");
     describe_histogram!(APPLY_SECONDS, "Time to apply one batch of entries, including the write. Labels: partition.");
     describe_histogram!(CHECKPOINT_SECONDS, "Time to write one checkpoint. Labels: partition.");
@@ -112,10 +112,10 @@ pub(crate) fn count_proposal(partition: u32, outcome: &'static str) {
 
 pub(crate) fn count_read_barrier(partition: u32, ok: bool) {
     let outcome = if ok { "ok" } else { "failed" };
-    counter!(READS, &labels(partition, "outcome", outcome)).increment(1);
+    counter!(READ_BARRIERS, &labels(partition, "outcome", outcome)).increment(1);
 }
 
-pub(crate) fn count_replica_rebuild(partition: u32) {
+pub(crate) fn count_replica_restart(partition: u32) {
     counter!(REBUILDS, &partition_label(partition)).increment(1);
 }
 
@@ -173,12 +173,12 @@ pub(crate) fn set_group_gauges(status: &crate::status::GroupStatus) {
 }
 
 /// Initializes the counters to 0. Prometheus sees no increase in a counter that first appears with the value 1.
-pub(crate) fn start_at_zero(partition: u32) {
+pub(crate) fn init_partition_counters(partition: u32) {
     for outcome in ["applied", "refused", "unknown"] {
         counter!(PROPOSALS, &labels(partition, "outcome", outcome)).increment(0);
     }
     for outcome in ["ok", "failed"] {
-        counter!(READS, &labels(partition, "outcome", outcome)).increment(0);
+        counter!(READ_BARRIERS, &labels(partition, "outcome", outcome)).increment(0);
     }
     for event in ["sent", "installed", "failed"] {
         counter!(SNAPSHOTS, &labels(partition, "event", event)).increment(0);

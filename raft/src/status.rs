@@ -50,7 +50,7 @@ pub struct GroupStatus {
     /// The last entry applied here.
     pub applied_index: u64,
     /// The number of entries that the local replica has yet to apply, or `None` if it is not catching up.
-    pub entries_behind: Option<u64>,
+    pub entries_behind_if_catching_up: Option<u64>,
     /// The last entry in the newest durable checkpoint.
     pub checkpoint_index: u64,
     /// Time since that checkpoint, or since the replica was opened if that is later. `None` if no replica runs here.
@@ -59,7 +59,7 @@ pub struct GroupStatus {
     pub purged_index: u64,
     pub replicas: Vec<ReplicaStatus>,
     /// How often the replica was reopened after its openraft task died, since the node started.
-    pub rebuilds: u64,
+    pub replica_restart_count: u64,
 }
 
 /// This node's view of a group's leadership.

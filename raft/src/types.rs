@@ -40,7 +40,7 @@ impl fmt::Display for AnyReply {
 pub struct Member {
     pub node: u64,
     /// The address for clients, as `host:port`.
-    pub endpoint: String,
+    pub client_endpoint: String,
     /// The address for peers, as `host:port`.
     pub peer_endpoint: String,
 }
@@ -94,20 +94,20 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
 pub struct Leader {
     pub node: u64,
     /// The address for clients, as `host:port`.
-    pub endpoint: String,
+    pub client_endpoint: String,
     /// The address for peers, as `host:port`.
     pub peer_endpoint: String,
 }
 
 impl From<Member> for Leader {
     fn from(member: Member) -> Self {
-        Leader { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
+        Leader { node: member.node, client_endpoint: member.client_endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
 impl From<Leader> for Member {
     fn from(leader: Leader) -> Self {
-        Member { node: leader.node, endpoint: leader.endpoint, peer_endpoint: leader.peer_endpoint }
+        Member { node: leader.node, client_endpoint: leader.client_endpoint, peer_endpoint: leader.peer_endpoint }
     }
 }
 

@@ -24,7 +24,7 @@ use crate::types::{self, Payload, TypeConfig};
 /// A message with a missing or invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed peer message: {0}")]
-pub struct Malformed(pub &'static str);
+pub struct MalformedField(pub &'static str);
 
 impl From<admin_request::Action> for AdminRequest {
     fn from(action: admin_request::Action) -> Self {
@@ -65,13 +65,13 @@ impl From<Vote> for types::Vote {
 
 impl From<types::Member> for Member {
     fn from(member: types::Member) -> Self {
-        Member { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
+        Member { node: member.node, endpoint: member.client_endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
 impl From<Member> for types::Member {
     fn from(member: Member) -> Self {
-        types::Member { node: member.node, endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
+        types::Member { node: member.node, client_endpoint: member.endpoint, peer_endpoint: member.peer_endpoint }
     }
 }
 
@@ -89,9 +89,9 @@ impl From<&types::Membership> for Membership {
 }
 
 impl TryFrom<Membership> for types::Membership {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(membership: Membership) -> Result<Self, Malformed> {
+    fn try_from(membership: Membership) -> Result<Self, MalformedField> {
         if membership.configs.is_empty() && membership.replicas.is_empty() {
             return Ok(types::Membership::default());
         }
@@ -99,7 +99,7 @@ impl TryFrom<Membership> for types::Membership {
             membership.configs.into_iter().map(|voters| voters.replicas.into_iter().collect()).collect();
         let nodes: BTreeMap<u64, types::Member> =
             membership.replicas.into_iter().map(|(id, member)| (id, member.into())).collect();
-        types::Membership::new(configs, nodes).map_err(|_| Malformed("membership"))
+        types::Membership::new(configs, nodes).map_err(|_| MalformedField("membership"))
     }
 }
 
@@ -110,9 +110,9 @@ impl From<&types::StoredMembership> for StoredMembership {
 }
 
 impl TryFrom<StoredMembership> for types::StoredMembership {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(stored: StoredMembership) -> Result<Self, Malformed> {
+    fn try_from(stored: StoredMembership) -> Result<Self, MalformedField> {
         let membership = stored.membership.unwrap_or_default().try_into()?;
         Ok(types::StoredMembership::new(stored.at.map(Into::into), membership))
     }
@@ -132,8 +132,8 @@ impl From<types::Entry> for Entry {
 }
 
 impl Entry {
-    fn into_raft_entry(self) -> Result<types::Entry, Malformed> {
-        let log_id = self.id.ok_or(Malformed("entry.id"))?.into();
+    fn into_raft_entry(self) -> Result<types::Entry, MalformedField> {
+        let log_id = self.id.ok_or(MalformedField("entry.id"))?.into();
         let payload = match self.payload {
             None => EntryPayload::Blank,
             Some(entry::Payload::Data(data)) => EntryPayload::Normal(Payload(data)),
@@ -155,11 +155,11 @@ impl From<AppendEntriesRequest<TypeConfig>> for Append {
 }
 
 impl TryFrom<Append> for AppendEntriesRequest<TypeConfig> {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(append: Append) -> Result<Self, Malformed> {
+    fn try_from(append: Append) -> Result<Self, MalformedField> {
         Ok(AppendEntriesRequest {
-            vote: append.vote.ok_or(Malformed("append.vote"))?.into(),
+            vote: append.vote.ok_or(MalformedField("append.vote"))?.into(),
             prev_log_id: append.prev.map(Into::into),
             leader_commit: append.commit.map(Into::into),
             entries: append.entries.into_iter().map(Entry::into_raft_entry).collect::<Result<_, _>>()?,
@@ -181,17 +181,17 @@ impl From<AppendEntriesResponse<TypeConfig>> for Appended {
 }
 
 impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(reply: Appended) -> Result<Self, Malformed> {
+    fn try_from(reply: Appended) -> Result<Self, MalformedField> {
         use appended::Result as Kind;
         // A result that this version does not know must not count as success.
-        match Kind::try_from(reply.result).map_err(|_| Malformed("appended.result"))? {
+        match Kind::try_from(reply.result).map_err(|_| MalformedField("appended.result"))? {
             Kind::Success => Ok(AppendEntriesResponse::Success),
             Kind::Partial => Ok(AppendEntriesResponse::PartialSuccess(reply.log_id.map(Into::into))),
             Kind::Conflict => Ok(AppendEntriesResponse::Conflict),
             Kind::HigherVote => {
-                Ok(AppendEntriesResponse::HigherVote(reply.vote.ok_or(Malformed("appended.vote"))?.into()))
+                Ok(AppendEntriesResponse::HigherVote(reply.vote.ok_or(MalformedField("appended.vote"))?.into()))
             }
         }
     }
@@ -208,11 +208,11 @@ impl From<VoteRequest<TypeConfig>> for Ballot {
 }
 
 impl TryFrom<Ballot> for VoteRequest<TypeConfig> {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(ballot: Ballot) -> Result<Self, Malformed> {
+    fn try_from(ballot: Ballot) -> Result<Self, MalformedField> {
         let mut request =
-            VoteRequest::new(ballot.vote.ok_or(Malformed("ballot.vote"))?.into(), ballot.last.map(Into::into));
+            VoteRequest::new(ballot.vote.ok_or(MalformedField("ballot.vote"))?.into(), ballot.last.map(Into::into));
         request.leadership_transfer = ballot.leadership_transfer;
         Ok(request)
     }
@@ -229,10 +229,10 @@ impl From<VoteResponse<TypeConfig>> for BallotReply {
 }
 
 impl TryFrom<BallotReply> for VoteResponse<TypeConfig> {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(reply: BallotReply) -> Result<Self, Malformed> {
-        let vote: types::Vote = reply.vote.ok_or(Malformed("ballot_reply.vote"))?.into();
+    fn try_from(reply: BallotReply) -> Result<Self, MalformedField> {
+        let vote: types::Vote = reply.vote.ok_or(MalformedField("ballot_reply.vote"))?.into();
         Ok(VoteResponse::new(vote, reply.last.map(Into::into), reply.granted))
     }
 }
@@ -248,11 +248,11 @@ impl From<TransferLeaderRequest<TypeConfig>> for Transfer {
 }
 
 impl TryFrom<Transfer> for TransferLeaderRequest<TypeConfig> {
-    type Error = Malformed;
+    type Error = MalformedField;
 
-    fn try_from(transfer: Transfer) -> Result<Self, Malformed> {
+    fn try_from(transfer: Transfer) -> Result<Self, MalformedField> {
         Ok(TransferLeaderRequest::new(
-            transfer.from_leader.ok_or(Malformed("transfer.from_leader"))?.into(),
+            transfer.from_leader.ok_or(MalformedField("transfer.from_leader"))?.into(),
             transfer.to,
             transfer.last.map(Into::into),
         ))
@@ -298,7 +298,7 @@ impl TransferReply {
 pub(crate) fn snapshot_meta(
     last: Option<LogId>,
     membership: Option<StoredMembership>,
-) -> Result<types::SnapshotMeta, Malformed> {
+) -> Result<types::SnapshotMeta, MalformedField> {
     Ok(SnapshotMeta { last_log_id: last.map(Into::into), last_membership: membership.unwrap_or_default().try_into()? })
 }
 
@@ -309,7 +309,7 @@ mod tests {
     use super::*;
 
     fn member(node: u64) -> types::Member {
-        types::Member { node, endpoint: format!("client{node}:1"), peer_endpoint: format!("peer{node}:2") }
+        types::Member { node, client_endpoint: format!("client{node}:1"), peer_endpoint: format!("peer{node}:2") }
     }
 
     fn membership() -> types::Membership {

@@ -137,7 +137,7 @@ async fn a_proposal_of_a_past_term_is_refused() {
             assert!(e.is_definitely_not_applied());
             let ProposeError::NotLeader { leader } = e else { unreachable!() };
             let leader = leader.expect("known");
-            assert_eq!(leader.endpoint, cluster.members[at].endpoint);
+            assert_eq!(leader.client_endpoint, cluster.members[at].client_endpoint);
         }
         other => panic!("{other:?}"),
     }

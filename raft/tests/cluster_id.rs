@@ -55,7 +55,7 @@ async fn a_founder_with_an_empty_disk_waits_for_the_cluster_and_can_be_replaced(
         outcome = node.init(&alone) => panic!("the bootstrap ended: {outcome:?}"),
         reason = fatal(&node) => assert!(reason.contains("replace-node 1"), "{reason}"),
     }
-    assert!(node.status().iter().all(|group| group.health == Health::NoReplica));
+    assert!(node.group_statuses().iter().all(|group| group.health == Health::NoReplica));
     drop(node);
 
     // A restart does not depend on another call.
@@ -164,7 +164,8 @@ async fn a_node_of_another_cluster_with_the_same_name_cannot_be_added() {
     assert!(refused.contains("another cluster that is also named"), "{refused}");
     assert_eq!((cluster.node(0).members().len(), cluster.node(1).cluster_id()), (1, id));
     assert!(
-        cluster.group(1, 0).leadership().borrow().we_lead && cluster.node(1).watch_fatal_error().borrow().is_none()
+        cluster.group(1, 0).watch_leadership().borrow().we_lead
+            && cluster.node(1).watch_fatal_error().borrow().is_none()
     );
     cluster.down().await;
 }

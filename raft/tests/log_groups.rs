@@ -6,7 +6,7 @@ use crate::log_support::*;
 use futures::{FutureExt, StreamExt};
 use openraft::RaftLogReader;
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use raft::log::{FileIo, Log, LogConfig, SlowSync};
+use raft::log::{FileIo, Log, LogConfig, SlowSyncIo};
 
 /// Fails if `EntryLocations::in_segment` or `Replay::record` mixes up groups, for example by ignoring `frame.group_id`.
 #[tokio::test]
@@ -297,7 +297,7 @@ async fn a_write_cut_short_stops_the_log_and_is_cut_off_at_the_next_start() {
 #[tokio::test]
 async fn a_closed_log_can_be_read_and_not_written() {
     let dir = tempfile::tempdir().expect("a directory");
-    let log = Log::open(dir.path(), small(), Box::new(SlowSync(std::time::Duration::ZERO))).expect("opens");
+    let log = Log::open(dir.path(), small(), Box::new(SlowSyncIo(std::time::Duration::ZERO))).expect("opens");
     let mut group = log.group(1);
     let (callback, told) = flushed();
     group.append([entry(1, 1, "queued")], callback).await.expect("appends");

@@ -84,7 +84,7 @@ impl Disk {
 }
 
 impl LogIo for Disk {
-    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
+    fn create_zero_filled(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         let mut inner = self.change()?;
         let zeros = vec![0; bytes as usize];
         inner.files.push(Contents { current: zeros.clone(), durable: zeros, dirty: Vec::new() });
@@ -120,7 +120,7 @@ impl LogIo for Disk {
         Ok(inner.names.keys().map(|path| path.file_name().expect("a name").into()).collect())
     }
 
-    fn lock(&self, _dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
+    fn try_lock_dir(&self, _dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
         Ok(Some(Box::new(())))
     }
 }
@@ -284,7 +284,7 @@ async fn check(log: &Log, known: &mut [Known], what: &str) {
 }
 
 /// Fails if `Writer::reclaim_segments` deletes a segment without waiting for `handled_requests` or without a flush, if
-/// `Segment::create` renames before the sync, or if `SpareFiles::recycle` does not sync the directory.
+/// `Segment::create_zero_filled` renames before the sync, or if `SpareFiles::recycle` does not sync the directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_power_failure_at_any_call_loses_nothing_acknowledged() {
     let mut dropped = 0;

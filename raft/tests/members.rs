@@ -33,7 +33,7 @@ async fn leadership_can_be_handed_over() {
 async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     let cluster = Cluster::with(3, 3, true, raft::CheckpointConfig::default()).await;
     let leaders = || {
-        let lead = |p: u32, at: usize| cluster.group(at, p).leadership().borrow().we_lead;
+        let lead = |p: u32, at: usize| cluster.group(at, p).watch_leadership().borrow().we_lead;
         (0..3).filter_map(|p| (0..3).find(|at| lead(p, *at))).collect::<Vec<_>>()
     };
     until("one leader per node", || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 3).then_some(())).await;
@@ -49,7 +49,7 @@ async fn leaders_are_spread_and_a_drained_node_leads_nothing() {
     assert!(!leaders().contains(&0));
     let refused = cluster.node(1).transfer_leadership(0, 7).await;
     assert!(matches!(refused, Err(ChangeError::UnknownNode(7))), "{refused:?}");
-    cluster.node(0).set_draining(false);
+    cluster.node(0).set_draining_leadership(false);
     until("one leader per node again", || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 3).then_some(()))
         .await;
     cluster.down().await;
@@ -105,7 +105,7 @@ async fn a_drained_node_leads_when_no_other_node_can() {
     // Leadership moves as soon as an undrained node is back.
     cluster.start(2).await;
     until("the drained nodes to lead nothing", || {
-        let leads = |p: u32| cluster.group(2, p).leadership().borrow().we_lead;
+        let leads = |p: u32| cluster.group(2, p).watch_leadership().borrow().we_lead;
         (leads(0) && leads(1)).then_some(())
     })
     .await;
@@ -117,13 +117,13 @@ async fn a_drained_node_leads_when_no_other_node_can() {
 async fn a_node_without_room_leaves_the_lead_to_others() {
     let cluster = Cluster::new(3, 1).await;
     let (full, _) = cluster.leader(0).await;
-    cluster.node(full).set_disk_full(true);
+    cluster.node(full).set_disk_nearly_full(true);
     until("another leader", || {
         let others = (0..3).filter(|at| *at != full);
-        others.into_iter().find(|at| cluster.group(*at, 0).leadership().borrow().we_lead)
+        others.into_iter().find(|at| cluster.group(*at, 0).watch_leadership().borrow().we_lead)
     })
     .await;
-    (0..3).for_each(|at| cluster.node(at).set_disk_full(true));
+    (0..3).for_each(|at| cluster.node(at).set_disk_nearly_full(true));
     cluster.propose(0, "add a 1").await;
     cluster.down().await;
 }
@@ -146,7 +146,7 @@ async fn a_follower_that_was_away_for_too_long_gets_a_snapshot() {
     }
     until("the log to be cut", || {
         let nodes = cluster.live();
-        let purged = nodes.iter().map(|node| node.status()[0].purged_index).min();
+        let purged = nodes.iter().map(|node| node.group_statuses()[0].purged_index).min();
         purged.is_some_and(|purged| purged + 20 > last).then_some(())
     })
     .await;
@@ -267,9 +267,9 @@ async fn nodes_that_all_moved_find_each_other() {
     for partition in 0..2 {
         until("the new addresses to be written", || {
             let written = |node: &raft::Node<Counters>| {
-                let replicas = node.status().swap_remove(partition).replicas.into_iter();
+                let replicas = node.group_statuses().swap_remove(partition).replicas.into_iter();
                 let addresses = replicas.map(|it| (it.endpoint, it.peer_endpoint));
-                addresses.eq(members.iter().map(|it| (it.endpoint.clone(), it.peer_endpoint.clone())))
+                addresses.eq(members.iter().map(|it| (it.client_endpoint.clone(), it.peer_endpoint.clone())))
             };
             cluster.live().into_iter().all(written).then_some(())
         })
@@ -284,7 +284,7 @@ async fn nodes_that_all_moved_find_each_other() {
     let moved = cluster.members[0].clone();
     until("the others to report where it is", || {
         let known = |node: &raft::Node<Counters>| {
-            node.status().iter().all(|group| group.replicas[0].peer_endpoint == moved.peer_endpoint)
+            node.group_statuses().iter().all(|group| group.replicas[0].peer_endpoint == moved.peer_endpoint)
         };
         cluster.live().into_iter().all(known).then_some(())
     })

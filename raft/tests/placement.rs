@@ -48,7 +48,7 @@ async fn fill(cluster: &Cluster, partition: u32, mebibytes: usize) {
         cluster.propose(partition, &format!("big {row}")).await;
     }
     until("the log to be purged", || {
-        let statuses = cluster.live().into_iter().map(|node| node.status().swap_remove(partition as usize));
+        let statuses = cluster.live().into_iter().map(|node| node.group_statuses().swap_remove(partition as usize));
         statuses.filter(|it| it.health == Health::Running).all(|it| it.purged_index > 0).then_some(())
     })
     .await;
@@ -60,7 +60,9 @@ async fn a_node_without_a_replica_follows_the_leader() {
     cluster.propose(1, "add a 1").await;
     let remote = cluster.group(3, 1);
     until("a hint", || remote.has_live_leader().then_some(())).await;
-    assert!(!remote.has_usable_replica() && remote.store().is_none() && cluster.node(3).has_partial_placement());
+    assert!(
+        !remote.has_usable_replica() && remote.store().is_none() && cluster.node(3).not_all_members_vote_everywhere()
+    );
     assert!(matches!(remote.propose(1, "add a 1".into()).await, Err(ProposeError::NotLeader { .. })));
     assert_eq!(placed(&cluster, 3, 0).await, (vec![1, 2, 4], vec![3]));
     assert_eq!(placed(&cluster, 3, 1).await, (vec![1, 2, 3], vec![]));
@@ -70,7 +72,7 @@ async fn a_node_without_a_replica_follows_the_leader() {
     cluster.settle(1).await;
     cluster.node(3).transfer_leadership(1, 3).await.unwrap();
     let before = leadership(&remote, |now| now.leader.as_ref().is_some_and(|leader| leader.node == 3)).await;
-    assert_eq!(before.leader.unwrap().endpoint, "client-3:7300");
+    assert_eq!(before.leader.unwrap().client_endpoint, "client-3:7300");
     cluster.stop(2).await;
     let after = leadership(&remote, |now| now.leader.as_ref().is_some_and(|leader| leader.node != 3)).await;
     assert!(after.term > before.term && !after.we_lead);
@@ -90,14 +92,14 @@ async fn leaders_spread_over_all_nodes_after_a_drain() {
     let cluster = Cluster::unfounded(4, 4, true, CheckpointConfig::default()).await;
     cluster.found(&voters).await;
     let leaders = || -> Vec<usize> {
-        let leader = |p: u32| (0..4).find(|at| cluster.group(*at, p).leadership().borrow().we_lead);
+        let leader = |p: u32| (0..4).find(|at| cluster.group(*at, p).watch_leadership().borrow().we_lead);
         (0..4).filter_map(leader).collect()
     };
     let is_even = || (leaders().into_iter().collect::<BTreeSet<_>>().len() == 4).then_some(());
     until("one leader per node", is_even).await;
     cluster.node(3).drain().await.unwrap();
     assert!(!leaders().contains(&3));
-    cluster.node(3).set_draining(false);
+    cluster.node(3).set_draining_leadership(false);
     until("one leader per node again", is_even).await;
     cluster.down().await;
 }
@@ -284,7 +286,7 @@ async fn the_failed_copy_of_a_follower_is_reported_and_starts_again() {
     let obstacle = cluster.dir(behind).join("state/0/incoming");
     std::os::unix::fs::symlink("no/such/directory", &obstacle).unwrap();
     let index = cluster.propose(0, "add a 1").await;
-    let is_purged = |node: &&Node<Counters>| node.status()[0].purged_index >= index;
+    let is_purged = |node: &&Node<Counters>| node.group_statuses()[0].purged_index >= index;
     until("the log to be purged", || cluster.live().iter().all(is_purged).then_some(())).await;
     cluster.start(behind).await;
     let copies = || cluster.live().into_iter().flat_map(|node| node.groups()[0].snapshot_copies());
@@ -363,7 +365,7 @@ async fn a_node_without_a_replica_can_skip_an_entry() {
     let (at, term) = cluster.leader(1).await;
     let _ = cluster.group(at, 1).propose(term, "poison".into()).await;
     until("a halt", || matches!(cluster.group(at, 1).status().health, Health::Halted(_)).then_some(())).await;
-    until("the members", || cluster.node(2).has_partial_placement().then_some(())).await;
+    until("the members", || cluster.node(2).not_all_members_vote_everywhere().then_some(())).await;
     assert_eq!(cluster.node(2).skip_entry(1, index, crc32fast::hash(b"poison"), &[]).await.unwrap(), [2]);
     cluster.propose(1, "add a 2").await;
     serves(&cluster, at, 1, 3).await;

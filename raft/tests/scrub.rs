@@ -49,7 +49,7 @@ async fn purged_entries_leave_recycled_and_pinned_files() {
 
 /// Returns the default limits, under which nothing is purged during a test.
 fn checkpoints() -> CheckpointConfig {
-    CheckpointConfig { interval: Duration::from_millis(20), ..CheckpointConfig::default() }
+    CheckpointConfig { check_interval: Duration::from_millis(20), ..CheckpointConfig::default() }
 }
 
 fn rewrite(node: &Node<Counters>, partition: u32) {
@@ -71,11 +71,11 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     let backup = cluster.group(0, 1).checkpoint().unwrap();
 
     rewrite(node, 1);
-    let scrub = tokio::spawn(node.scrub_files(vec![1], false));
+    let scrub = tokio::spawn(node.scrub_log_and_checkpoints(vec![1], false));
     until("the purge", || (cluster.group(0, 1).status().purged_index >= index).then_some(())).await;
     let scrubbed = node.scrub_progress(1).unwrap();
     assert_eq!(
-        (scrubbed.rows_scrubbed_index, scrubbed.files_scrubbed_index, scrubbed.abandoned_files_since),
+        (scrubbed.rows_scrubbed_index, scrubbed.all_files_scrubbed_index, scrubbed.abandoned_files_since),
         (index, 0, None)
     );
     drop(backup);
@@ -85,7 +85,7 @@ async fn a_partition_is_scrubbed_when_its_log_and_its_copies_are() {
     cluster.stop(0).await;
     cluster.start(0).await;
     assert_eq!(
-        [0, 1].map(|partition| cluster.node(0).scrub_progress(partition).unwrap().files_scrubbed_index),
+        [0, 1].map(|partition| cluster.node(0).scrub_progress(partition).unwrap().all_files_scrubbed_index),
         [0, index]
     );
     cluster.down().await;
@@ -96,17 +96,17 @@ async fn a_moved_replica_leaves_its_old_node_and_takes_the_state_of_its_rows_alo
     let cluster = Cluster::placed(2, &[vec![1], vec![1]], checkpoints()).await;
     let index = cluster.propose(1, &format!("big {SECRET}")).await;
     rewrite(cluster.node(0), 1);
-    cluster.node(0).scrub_files(vec![1], false).await.unwrap();
+    cluster.node(0).scrub_log_and_checkpoints(vec![1], false).await.unwrap();
     cluster.propose(1, &format!("big {SECRET}")).await;
     cluster.node(0).move_partition(1, &[2]).await.unwrap();
     let (old, new) = (cluster.node(0), cluster.node(1));
     let scrubbed = new.scrub_progress(1).unwrap();
-    assert_eq!((scrubbed.rows_scrubbed_index, scrubbed.files_scrubbed_index), (index, 0));
+    assert_eq!((scrubbed.rows_scrubbed_index, scrubbed.all_files_scrubbed_index), (index, 0));
 
     let is_vacant = || cluster.group(0, 1).status().health == Health::NoReplica;
     until("the deletion", || old.scrub_progress(1).ok()?.abandoned_files_since.filter(|_| is_vacant())).await;
     assert!(holders(&cluster.dir(0)).iter().any(|name| name.starts_with("segment-")));
-    old.scrub_files(vec![1], false).await.unwrap();
+    old.scrub_log_and_checkpoints(vec![1], false).await.unwrap();
     assert_eq!((holders(&cluster.dir(0)), old.scrub_progress(1).unwrap().abandoned_files_since), (Vec::new(), None));
     cluster.down().await;
 }

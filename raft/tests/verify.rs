@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cluster_support::*;
 use raft::Health;
-use raft::verify::{self, Damage, Finding};
+use raft::verify::{self, DamageKind, Finding};
 
 /// Returns a stopped node that has purged part of its log, its directory, and a copy of its rows from before the purge.
 async fn stopped() -> (Cluster, PathBuf, tempfile::TempDir) {
@@ -19,7 +19,7 @@ async fn stopped() -> (Cluster, PathBuf, tempfile::TempDir) {
     for number in 0..200 {
         cluster.propose(0, &format!("add b{number} 1")).await;
     }
-    until("entries are purged", || (cluster.node(0).status().remove(0).purged_index > 100).then_some(())).await;
+    until("entries are purged", || (cluster.node(0).group_statuses().remove(0).purged_index > 100).then_some(())).await;
     cluster.stop(0).await;
     (cluster, dir, early)
 }
@@ -41,15 +41,15 @@ fn look(dir: &Path) -> Vec<Finding> {
     let mut partitions = 0;
     verify::check_directory(dir, &mut |finding| found.push(finding), &mut |_| partitions += 1)
         .expect("can be looked at");
-    let rows_damaged = found.iter().any(|f| matches!(f.damage, Some(Damage::Rows | Damage::Identity)));
+    let rows_damaged = found.iter().any(|f| matches!(f.damage_kind, Some(DamageKind::Rows | DamageKind::Identity)));
     assert_eq!(partitions, usize::from(!rows_damaged), "{found:?}");
     found
 }
 
-fn only(dir: &Path, damage: Option<Damage>, words: &str) {
+fn only(dir: &Path, damage: Option<DamageKind>, words: &str) {
     let found = look(dir);
-    let told = found.iter().any(|finding| finding.damage == damage && finding.description.contains(words));
-    assert!(told && found.iter().all(|finding| finding.damage == damage), "{words:?}: {found:#?}");
+    let told = found.iter().any(|finding| finding.damage_kind == damage && finding.description.contains(words));
+    assert!(told && found.iter().all(|finding| finding.damage_kind == damage), "{words:?}: {found:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -64,17 +64,17 @@ async fn rows_and_log_must_meet() {
         copy(with, &rows(&dir));
     };
     swap(early.path());
-    only(&dir, Some(Damage::Behind), "the log begins after entry");
+    only(&dir, Some(DamageKind::Behind), "the log begins after entry");
     // A node that starts on it halts for the same reason, and serves no stale data.
     cluster.start(0).await;
-    match cluster.node(0).status().remove(0).health {
+    match cluster.node(0).group_statuses().remove(0).health {
         Health::Halted(reason) => assert!(reason.contains("the log begins after entry"), "{reason}"),
         other => panic!("{other:?}"),
     }
     cluster.stop(0).await;
     swap(early.path());
     fs::remove_file(rows(&dir).join("CURRENT")).expect("removed");
-    only(&dir, Some(Damage::Rows), "there are no rows");
+    only(&dir, Some(DamageKind::Rows), "there are no rows");
     swap(whole.path());
     assert_eq!(look(&dir), []);
 
@@ -83,13 +83,13 @@ async fn rows_and_log_must_meet() {
     fs::write(dir.join("HEARD"), "12\n3").expect("written");
     fs::write(dir.join("notes.txt"), "mine").expect("written");
     let found = look(&dir);
-    assert!(found.len() == 4 && found.iter().all(|finding| finding.damage.is_none()), "{found:#?}");
+    assert!(found.len() == 4 && found.iter().all(|finding| finding.damage_kind.is_none()), "{found:#?}");
 
     let current = dir.join("state/0/CURRENT");
     let said = fs::read(&current).expect("read");
     fs::remove_file(&current).expect("removed");
     let found = look(&dir);
-    assert!(found.iter().any(|finding| finding.damage == Some(Damage::Identity)), "{found:#?}");
+    assert!(found.iter().any(|finding| finding.damage_kind == Some(DamageKind::Identity)), "{found:#?}");
     fs::write(&current, said).expect("written");
 
     for entry in fs::read_dir(dir.join("log")).expect("readable") {
@@ -105,7 +105,7 @@ async fn a_missing_part_of_the_state_is_damage() {
     let (_cluster, dir, _) = stopped().await;
     fs::remove_dir_all(rows(&dir)).expect("removed");
     fs::remove_file(dir.join("state/0/CURRENT")).expect("removed");
-    let missing = || look(&dir).into_iter().filter(|it| it.damage.is_some()).map(|it| it.path).collect::<Vec<_>>();
+    let missing = || look(&dir).into_iter().filter(|it| it.damage_kind.is_some()).map(|it| it.path).collect::<Vec<_>>();
     assert_eq!(missing(), [Path::new("state/0/CURRENT")]);
     fs::remove_dir_all(dir.join("state/0")).expect("removed");
     assert_eq!(missing(), [Path::new("state/0")]);
@@ -131,7 +131,7 @@ async fn a_torn_end_is_harmless_and_damage_before_it_is_not() {
     bytes[100] ^= 1;
     fs::write(&last, &bytes).expect("written");
     let found = look(&dir);
-    let damaged = found.iter().find(|finding| finding.damage == Some(Damage::Log)).expect("reported");
+    let damaged = found.iter().find(|finding| finding.damage_kind == Some(DamageKind::Log)).expect("reported");
     assert_eq!(damaged.path, last.strip_prefix(&dir).expect("inside"));
     assert!(damaged.offset.is_some_and(|offset| (64..=100).contains(&offset)), "{damaged:?}");
 }

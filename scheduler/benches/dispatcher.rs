@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use scheduler::command::{Kind, TopicSettings};
+use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Dispatcher, HeldLease, Hello, Marks, Origin, Outcome, Row, RowLocation, RowSource,
-    ScanProgress, SessionId, Term, Topic, WorkResult, shard_of,
+    Action, Config, Dispatcher, ExecutorLeaseRef, FiredRow, Hello, Marks, OutcomeSender, ProposalResult,
+    ReportedOutcome, RowLocation, RowSource, ScanProgress, SessionId, TermStart, Topic, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::reply::{FiringEntry, Reply};
@@ -24,7 +24,7 @@ const FIRED: FiringEntry = FiringEntry { time: DUE, index: 1_000 };
 
 /// One lane of rows in memory, in the order of a sequential read.
 struct Source {
-    rows: Vec<Row>,
+    rows: Vec<FiredRow>,
 }
 
 impl Source {
@@ -32,7 +32,7 @@ impl Source {
         let value = Bytes::from(vec![7; 220]);
         let row = |n: u64| {
             let id: Arc<str> = format!("gift-{n:08}").into();
-            Row {
+            FiredRow {
                 position: Position { due: DUE, generation: Generation::new(10 + n / 100, (n % 100) as usize) },
                 shard: shard_of(id.as_bytes()),
                 id,
@@ -40,7 +40,7 @@ impl Source {
                 max_attempts: 0,
                 expired_leases: 0,
                 snoozes: 0,
-                fired: FIRED,
+                firing_entry: FIRED,
                 skip_when_later: Default::default(),
                 delay_by_links: Default::default(),
                 has_links: false,
@@ -53,29 +53,35 @@ impl Source {
 }
 
 impl RowSource for Source {
-    fn rows(
+    fn read_unended_rows(
         &self,
         lane: LaneId,
         from: Position,
         to: Position,
         rows_max: usize,
         _: usize,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<FiredRow>,
     ) -> Result<ScanProgress, StoreError> {
         if lane.class() != Class::Normal {
-            return Ok(ScanProgress { last: None, has_more: false });
+            return Ok(ScanProgress { last_scanned_position: None, has_more: false });
         }
         let start = self.rows.partition_point(|row| row.position < from);
         let end = self.rows.partition_point(|row| row.position <= to).min(start + rows_max);
-        rows.extend(self.rows[start..end].iter().map(|row| Row { id: Arc::from(&*row.id), ..row.clone() }));
-        Ok(ScanProgress { last: rows.last().map(|row| row.position), has_more: end < self.rows.len() })
+        rows.extend(self.rows[start..end].iter().map(|row| FiredRow { id: Arc::from(&*row.id), ..row.clone() }));
+        Ok(ScanProgress { last_scanned_position: rows.last().map(|row| row.position), has_more: end < self.rows.len() })
     }
 
-    fn count(&self, _: LaneId, _: Position, _: Position, _: usize) -> Result<Option<(Position, usize)>, StoreError> {
+    fn last_position_and_count(
+        &self,
+        _: LaneId,
+        _: Position,
+        _: Position,
+        _: usize,
+    ) -> Result<Option<(Position, usize)>, StoreError> {
         Ok(None)
     }
 
-    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
+    fn locate_fired(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
         Ok(vec![None; held.len()])
     }
 }
@@ -83,7 +89,11 @@ impl RowSource for Source {
 fn dispatcher(source: &Source, in_flight_max: u32) -> Dispatcher {
     let began = Timestamp::from_millis(1_000);
     let now = Now { time: began, uptime: Uptime::from_millis(1_000) };
-    let mut d = Dispatcher::new(Config::default(), Term { epoch: 1, term: 1, first_index: 5, watermark: began }, now);
+    let mut d = Dispatcher::new(
+        Config::default(),
+        TermStart { epoch: 1, term: 1, first_index: 5, watermark_at_start: began },
+        now,
+    );
     let settings = TopicSettings { lease_ms: 30_000, ..TopicSettings::default() };
     d.set_topic(now, Topic { id: TOPIC, namespace: "shop".into(), name: "send".into(), settings });
     d.set_lane_marks(LaneId::new(TOPIC, Class::Normal), Marks { floor: Position::MIN, released: None });
@@ -115,7 +125,7 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
         for ticket in std::mem::take(&mut proposals) {
             index += 1;
             let reply = Reply::RunDecided { rejected: Vec::new() };
-            d.handle_decision(NOW, ticket, Decision::Applied { index, time: DUE, reply });
+            d.handle_proposal_result(NOW, ticket, ProposalResult::Applied { index, time: DUE, reply });
         }
         for action in actions.drain(..) {
             match action {
@@ -125,9 +135,9 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                         continue;
                     }
                     let credit = deliveries.len() as u32;
-                    let outcomes = deliveries.into_iter().map(|delivery| Outcome {
+                    let outcomes = deliveries.into_iter().map(|delivery| ReportedOutcome {
                         sequence: delivery.token.counter,
-                        lease: HeldLease {
+                        lease: ExecutorLeaseRef {
                             namespace: delivery.topic.namespace.clone(),
                             id: delivery.row.id,
                             generation: delivery.row.position.generation,
@@ -138,12 +148,21 @@ fn burst(d: &mut Dispatcher, source: &Source, complete: bool) -> u64 {
                         result: WorkResult::success(Bytes::new()),
                     });
                     let outcomes = outcomes.collect();
-                    d.report_outcomes(NOW, Origin::Session(SessionId(session)), &names[session as usize - 1], outcomes);
+                    d.report_outcomes(
+                        NOW,
+                        OutcomeSender::Session(SessionId(session)),
+                        &names[session as usize - 1],
+                        outcomes,
+                    );
                     d.grant_credit(NOW, SessionId(session), credit);
                 }
-                Action::Propose { ticket, command: Kind::CompleteRun(_) } => proposals.push(ticket),
+                Action::Propose { ticket, command: CommandKind::CompleteRun(_) } => proposals.push(ticket),
                 Action::Propose { ticket, .. } => {
-                    d.handle_decision(NOW, ticket, Decision::Applied { index, time: DUE, reply: Reply::Done });
+                    d.handle_proposal_result(
+                        NOW,
+                        ticket,
+                        ProposalResult::Applied { index, time: DUE, reply: Reply::Done },
+                    );
                 }
                 Action::Results { results, .. } => answered += results.len() as u64,
                 Action::Assigned { .. } | Action::Revoke { .. } => {}

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use prost::Message;
 use scheduler::command::run_codec::{self, Success};
-use scheduler::command::{Command, Entry, Kind, Schedule, Token, When};
+use scheduler::command::{Command, CommandKind, Entry, FencingToken, Schedule, When};
 use scheduler::domain::NoDomain;
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::machine::Machine;
@@ -16,7 +16,7 @@ use scheduler::time::Timestamp;
 
 const TRIGGERS: usize = 1_000;
 
-fn entry(time: u64, kinds: impl Iterator<Item = Kind>) -> Bytes {
+fn entry(time: u64, kinds: impl Iterator<Item = CommandKind>) -> Bytes {
     let commands = kinds.map(|kind| Command { kind: Some(kind) }).collect();
     Entry { time, commands, feature_level: 1 }.encode_to_vec().into()
 }
@@ -24,7 +24,7 @@ fn entry(time: u64, kinds: impl Iterator<Item = Kind>) -> Bytes {
 /// Returns an entry of schedules whose due times are `apart` milliseconds apart.
 fn schedules(apart: u64) -> Bytes {
     let one = |number: usize| {
-        Kind::Schedule(Schedule {
+        CommandKind::Schedule(Schedule {
             namespace: "default".into(),
             id: format!("order-2027-02-14-{number:08}"),
             topic: "mail".into(),
@@ -49,8 +49,8 @@ fn run(apart: u64) -> Bytes {
     };
     let successes: Vec<_> = (0..TRIGGERS).map(success).collect();
     let lane = LaneId::new(TopicId(0), Class::Normal);
-    let run = run_codec::encode(lane, Token::default().epoch, 1, successes.iter());
-    entry(20_000, std::iter::once(Kind::CompleteRun(run)))
+    let run = run_codec::encode(lane, FencingToken::default().epoch, 1, successes.iter());
+    entry(20_000, std::iter::once(CommandKind::CompleteRun(run)))
 }
 
 fn apply(criterion: &mut Criterion) {

@@ -179,14 +179,14 @@ impl Bug {
 }
 
 /// Whether this build can inject bugs.
-pub const AVAILABLE: bool = cfg!(feature = "planted-bugs");
+pub const ARE_COMPILED_IN: bool = cfg!(feature = "planted-bugs");
 
 thread_local! {
     static ENABLED_BUG: Cell<Option<Bug>> = const { Cell::new(None) };
     static NODE_CLOCK_AND_NUMBER: Cell<(Timestamp, u64)> = const { Cell::new((Timestamp::MIN, 0)) };
 }
 
-/// Enables a bug on this thread, if bugs are [`AVAILABLE`]. `None` disables it.
+/// Enables a bug on this thread, if bugs are [`ARE_COMPILED_IN`]. `None` disables it.
 pub fn set_enabled(bug: Option<Bug>) {
     ENABLED_BUG.set(bug);
 }
@@ -194,18 +194,18 @@ pub fn set_enabled(bug: Option<Bug>) {
 /// Returns whether this bug is enabled.
 #[inline(always)]
 pub fn is_enabled(bug: Bug) -> bool {
-    AVAILABLE && ENABLED_BUG.get() == Some(bug)
+    ARE_COMPILED_IN && ENABLED_BUG.get() == Some(bug)
 }
 
 /// Returns whether any bug is enabled.
 pub fn is_any_enabled() -> bool {
-    AVAILABLE && ENABLED_BUG.get().is_some()
+    ARE_COMPILED_IN && ENABLED_BUG.get().is_some()
 }
 
 /// Sets the current node's clock and number, for bugs that depend on the node.
 #[inline(always)]
 pub fn set_current_node(clock: Timestamp, number: u64) {
-    if AVAILABLE {
+    if ARE_COMPILED_IN {
         NODE_CLOCK_AND_NUMBER.set((clock, number));
     }
 }
@@ -226,7 +226,7 @@ pub(crate) fn maybe_shuffle<T>(items: &mut [T]) {
 
 /// Returns the time up to which triggers count as due: the watermark, unless a bug is enabled.
 #[inline(always)]
-pub(crate) fn maybe_lag_watermark(watermark: Timestamp) -> Timestamp {
+pub(crate) fn watermark_unless_bug_enabled(watermark: Timestamp) -> Timestamp {
     match is_enabled(Bug::FiresAfterDue) {
         true => Timestamp::from_millis(watermark.as_millis().saturating_sub(1)),
         false => watermark,

@@ -16,7 +16,7 @@ pub const TOPIC_NAME: u8 = 0x02;
 /// Topic number → names and settings.
 pub const TOPIC: u8 = 0x03;
 /// Lane → its floor and its released mark.
-pub const LANE: u8 = 0x04;
+pub const LANE_MARKS: u8 = 0x04;
 /// (lane, due, generation) → trigger.
 pub const TRIGGER: u8 = 0x10;
 /// Hash of (namespace, id) → the trigger's location and outcome.
@@ -26,7 +26,7 @@ pub const RUN: u8 = 0x12;
 /// Time → index of the entry that advanced the watermark to that time (a fire record).
 pub const FIRE_RECORD: u8 = 0x13;
 /// (lane, upper position) → the range that one entry released in a paused or rate-limited lane.
-pub const RELEASE: u8 = 0x14;
+pub const RELEASED_RANGE: u8 = 0x14;
 /// (minute, lane) → counter of the rows due in that minute.
 pub const MINUTE_COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
@@ -34,9 +34,9 @@ pub const UNFINISHED_COUNT: u8 = 0x16;
 /// (visible until, hash) → history key of a trigger that ended individually, for the sweep.
 pub const EXPIRY: u8 = 0x17;
 /// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
-pub const HISTORY: u8 = 0x18;
+pub const INDIVIDUALLY_ENDED_INDEX: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
-pub const COMPLETIONS: u8 = 0x19;
+pub const COMPLETION_COUNT: u8 = 0x19;
 /// Name of a namespace, or `*` → its settings.
 pub const NAMESPACE: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
@@ -131,7 +131,7 @@ pub fn erasure(index: u64) -> [u8; 9] {
 }
 
 /// Returns the key of a topic's number. Names contain no zero byte.
-pub fn topic_name(namespace: &str, topic: &str) -> Vec<u8> {
+pub fn topic_number_by_name(namespace: &str, topic: &str) -> Vec<u8> {
     let mut key = Vec::with_capacity(2 + namespace.len() + topic.len());
     key.push(TOPIC_NAME);
     key.extend_from_slice(namespace.as_bytes());
@@ -152,7 +152,7 @@ pub fn topic(topic: TopicId) -> [u8; 5] {
 
 /// Returns the key of a lane's marks.
 pub fn lane(lane: LaneId) -> [u8; 5] {
-    u32_key(LANE, lane.number())
+    u32_key(LANE_MARKS, lane.number())
 }
 
 /// Returns the key of a lane's counter of rows that have not ended.
@@ -162,7 +162,7 @@ pub fn unfinished_counter(lane: LaneId) -> [u8; 5] {
 
 /// Returns the key of a lane's counter of completions.
 pub fn completions_counter(lane: LaneId) -> [u8; 5] {
-    u32_key(COMPLETIONS, lane.number())
+    u32_key(COMPLETION_COUNT, lane.number())
 }
 
 /// Returns the key of a trigger's row.
@@ -171,23 +171,24 @@ pub fn trigger(lane: LaneId, position: Position) -> [u8; 21] {
 }
 
 /// Returns the key of the history row of a trigger that ended individually.
-pub fn history(lane: LaneId, position: Position) -> [u8; 21] {
-    position_key(HISTORY, lane, position)
+pub fn individually_ended_index(lane: LaneId, position: Position) -> [u8; 21] {
+    position_key(INDIVIDUALLY_ENDED_INDEX, lane, position)
 }
 
 /// Returns the key of a release that ends at `upper`.
-pub fn release(lane: LaneId, upper: Position) -> [u8; 21] {
-    position_key(RELEASE, lane, upper)
+pub fn released_range(lane: LaneId, upper: Position) -> [u8; 21] {
+    position_key(RELEASED_RANGE, lane, upper)
 }
 
-/// Returns the position in a [`trigger`], [`history`] or [`release`] key, or `None` if the key has the wrong length.
+/// Returns the position in a [`trigger`], [`individually_ended_index`] or [`released_range`] key, or `None` if the key
+/// has the wrong length.
 pub fn position_of(key: &[u8]) -> Option<Position> {
     let position = Position::from_numbers(u64_at(key, 5)?, u64_at(key, 13)?);
     (key.len() == 21).then_some(position)
 }
 
 /// Returns the first key after all keys of this tag and lane.
-pub fn lane_end(tag: u8, lane: LaneId) -> Vec<u8> {
+pub fn first_key_after_lane(tag: u8, lane: LaneId) -> Vec<u8> {
     match lane.number().checked_add(1) {
         Some(next) => u32_key(tag, next).to_vec(),
         None => vec![tag + 1],
@@ -210,11 +211,11 @@ pub fn linked_counter(topic: TopicId) -> [u8; 5] {
 }
 
 /// Returns the key of a topic's counter of triggers in campaigns.
-pub fn in_campaigns_counter(topic: TopicId) -> [u8; 5] {
+pub fn unfinished_campaign_triggers_counter(topic: TopicId) -> [u8; 5] {
     u32_key(IN_CAMPAIGNS_COUNT, topic.0)
 }
 
-/// Returns the topic in a [`linked_counter`] or [`in_campaigns_counter`] key.
+/// Returns the topic in a [`linked_counter`] or [`unfinished_campaign_triggers_counter`] key.
 pub fn topic_of_counter(key: &[u8]) -> Option<TopicId> {
     u32_at(key, 1).filter(|_| key.len() == 5).map(TopicId)
 }
@@ -248,12 +249,12 @@ pub fn campaign(namespace: &str, topic: &str, name: &str) -> Vec<u8> {
 }
 
 /// Returns the first key after the campaigns of a namespace, or of a namespace and a topic.
-pub fn campaigns_end(names: &[&str]) -> Vec<u8> {
+pub fn campaign_range_end(names: &[&str]) -> Vec<u8> {
     [&[CAMPAIGN], names.join("\0").as_bytes(), &[1]].concat()
 }
 
 /// Returns the namespace, topic and name in a [`campaign`] key.
-pub fn campaign_names(key: &[u8]) -> Option<[&str; 3]> {
+pub fn campaign_fields(key: &[u8]) -> Option<[&str; 3]> {
     let mut names = std::str::from_utf8(key.strip_prefix(&[CAMPAIGN])?).ok()?.splitn(3, '\0');
     Some([names.next()?, names.next()?, names.next()?])
 }
@@ -270,7 +271,7 @@ pub fn campaign_expiry_fields(key: &[u8]) -> Option<(Timestamp, &[u8])> {
 }
 
 /// Returns the hash in an [`id`] key.
-pub fn id_hash(key: &[u8]) -> Option<IdHash> {
+pub fn hash_in_id_key(key: &[u8]) -> Option<IdHash> {
     Some(IdHash(key.strip_prefix(&[ID])?.try_into().ok()?))
 }
 
@@ -296,7 +297,7 @@ pub(crate) fn run_range(lane: LaneId, position: Position) -> ([u8; 29], [u8; 29]
 }
 
 /// Returns the due time, scheduling index and completing index in a [`run`] key.
-pub fn run_fields(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
+pub fn decode_run_key(key: &[u8]) -> Option<(Timestamp, u64, u64)> {
     let fields = (Timestamp::from_millis(u64_at(key, 5)?), u64_at(key, 13)?, u64_at(key, 21)?);
     // A generation has only 52 bits for the scheduling index.
     (key.len() == 29 && fields.1 < 1 << 52).then_some(fields)
@@ -313,19 +314,19 @@ pub fn fire_record_time(key: &[u8]) -> Option<Timestamp> {
 }
 
 /// Rounds a time down to the minute.
-pub fn minute_of(time: Timestamp) -> Timestamp {
+pub fn start_of_minute(time: Timestamp) -> Timestamp {
     Timestamp::from_millis(time.as_millis() / MINUTE_MS * MINUTE_MS)
 }
 
 /// Returns the key of a lane's counter of rows due in this minute.
-pub fn minute_counter(minute: Timestamp, lane: LaneId) -> [u8; 13] {
+pub fn due_in_minute_counter(minute: Timestamp, lane: LaneId) -> [u8; 13] {
     let mut key = [MINUTE_COUNT; 13];
     write_field(&mut key, 1, &minute.as_millis().to_be_bytes());
     write_field(&mut key, 9, &lane.number().to_be_bytes());
     key
 }
 
-/// Returns the minute and lane in a [`minute_counter`] key.
+/// Returns the minute and lane in a [`due_in_minute_counter`] key.
 pub fn minute_counter_fields(key: &[u8]) -> Option<(Timestamp, LaneId)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), LaneId::from_number(u32_at(key, 9)?)?))
 }
@@ -374,29 +375,29 @@ mod tests {
         #[test]
         fn the_next_position_is_the_next_key((lane, position) in place()) {
             let next = trigger(lane, position.next());
-            prop_assert!(next > trigger(lane, position) || position == Position::end_of(Timestamp::MAX));
-            prop_assert!(trigger(lane, position).as_slice() < lane_end(TRIGGER, lane).as_slice());
+            prop_assert!(next > trigger(lane, position) || position == Position::last_possible_at(Timestamp::MAX));
+            prop_assert!(trigger(lane, position).as_slice() < first_key_after_lane(TRIGGER, lane).as_slice());
         }
 
         #[test]
         fn fields_come_back((lane, position) in place(), completing_index in 0u64..1 << 52) {
             let key = run(lane, position.due, position.generation.log_index(), completing_index);
-            prop_assert_eq!(run_fields(&key), Some((position.due, position.generation.log_index(), completing_index)));
-            let key = minute_counter(minute_of(position.due), lane);
-            prop_assert_eq!(minute_counter_fields(&key), Some((minute_of(position.due), lane)));
+            prop_assert_eq!(decode_run_key(&key), Some((position.due, position.generation.log_index(), completing_index)));
+            let key = due_in_minute_counter(start_of_minute(position.due), lane);
+            prop_assert_eq!(minute_counter_fields(&key), Some((start_of_minute(position.due), lane)));
         }
 
         #[test]
         fn any_bytes_are_taken_for_keys(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
-            let _ = (position_of(&bytes), lane_of(&bytes), run_fields(&bytes), fire_record_time(&bytes));
+            let _ = (position_of(&bytes), lane_of(&bytes), decode_run_key(&bytes), fire_record_time(&bytes));
             let _ = (minute_counter_fields(&bytes), expiry_fields(&bytes));
-            let _ = (campaign_names(&bytes), campaign_expiry_fields(&bytes));
+            let _ = (campaign_fields(&bytes), campaign_expiry_fields(&bytes));
         }
     }
 
     #[test]
     fn namespace_and_name_are_separated() {
-        assert_ne!(topic_name("a", "bc"), topic_name("ab", "c"));
+        assert_ne!(topic_number_by_name("a", "bc"), topic_number_by_name("ab", "c"));
         assert_ne!(IdHash::of("a", "bc"), IdHash::of("ab", "c"));
     }
 }

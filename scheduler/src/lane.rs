@@ -152,19 +152,19 @@ impl Class {
     }
 
     /// Returns whether lanes of this class exist only from feature level 4 on.
-    pub fn needs_level_0_4(self) -> bool {
+    pub fn needs_feature_level_4(self) -> bool {
         self > Class::Dead
     }
 }
 
 impl Generation {
-    pub const COMMANDS_PER_ENTRY_MAX: usize = 4_096;
+    pub const GENERATIONS_PER_ENTRY_MAX: usize = 4_096;
 
     /// Returns the generation of the command at `place` in the entry at `index`.
     ///
-    /// Panics if the place is not below [`Self::COMMANDS_PER_ENTRY_MAX`], or the index needs more than 52 bits.
+    /// Panics if the place is not below [`Self::GENERATIONS_PER_ENTRY_MAX`], or the index needs more than 52 bits.
     pub fn new(index: u64, place: usize) -> Self {
-        assert!(place < Self::COMMANDS_PER_ENTRY_MAX, "place {place} in an entry");
+        assert!(place < Self::GENERATIONS_PER_ENTRY_MAX, "place {place} in an entry");
         assert!(index < 1 << 52, "log index {index}");
         Generation(index << 12 | place as u64)
     }
@@ -199,7 +199,7 @@ impl Position {
     }
 
     /// Returns the first possible position with this due time.
-    pub(crate) fn start_of(due: Timestamp) -> Self {
+    pub(crate) fn first_possible_at(due: Timestamp) -> Self {
         Position { due, ..Position::MIN }
     }
 
@@ -207,7 +207,7 @@ impl Position {
     pub fn next(self) -> Self {
         match self.generation.0.checked_add(1) {
             Some(number) => Position { due: self.due, generation: Generation(number) },
-            None => Position { due: self.due.next(), generation: Generation(0) },
+            None => Position { due: self.due.next_millisecond(), generation: Generation(0) },
         }
     }
 
@@ -216,13 +216,13 @@ impl Position {
     pub fn previous(self) -> Self {
         match (self.generation.0.checked_sub(1), self.due.as_millis().checked_sub(1)) {
             (Some(number), _) => Position { due: self.due, generation: Generation(number) },
-            (None, Some(ms)) => Position::end_of(Timestamp::from_millis(ms)),
+            (None, Some(ms)) => Position::last_possible_at(Timestamp::from_millis(ms)),
             (None, None) => Position::MIN,
         }
     }
 
     /// Returns the last possible position with this due time.
-    pub fn end_of(due: Timestamp) -> Self {
+    pub fn last_possible_at(due: Timestamp) -> Self {
         Position { due, generation: Generation(u64::MAX) }
     }
 }

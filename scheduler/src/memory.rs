@@ -7,7 +7,7 @@ use bytes::Bytes;
 use sha2::{Digest, Sha256};
 
 use crate::machine::domain::Domain;
-use crate::machine::{Applied, Halt, Machine};
+use crate::machine::{ApplyOutput, Halt, Machine};
 use crate::overlay::{Overlay, decode_counter, encode_counter};
 use crate::store::{Read, StoreError, Write};
 
@@ -19,7 +19,7 @@ pub struct MemoryStore {
 
 impl MemoryStore {
     /// Applies an entry, and stores its writes unless the machine halts.
-    pub fn apply(&mut self, machine: &mut Machine<impl Domain>, index: u64, entry: Bytes) -> Result<Applied, Halt> {
+    pub fn apply(&mut self, machine: &mut Machine<impl Domain>, index: u64, entry: Bytes) -> Result<ApplyOutput, Halt> {
         let mut overlay = Overlay::new(self);
         let applied = machine.apply(index, entry, &mut overlay)?;
         self.write(overlay.into_writes());

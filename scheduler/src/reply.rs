@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::command::{Links, LocalTime, SetNamespace, Token};
+use crate::command::{FencingToken, Links, LocalTime, SetNamespace};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::Timestamp;
 
@@ -18,7 +18,7 @@ pub enum Reply {
         local_time: Option<LocalTime>,
     },
     /// To a Schedule that kept or replaced a trigger.
-    Existed {
+    KeptOrReplaced {
         /// The receipt of the trigger that was kept, or of its new version.
         receipt: Receipt,
         /// Whether the request was a duplicate.
@@ -38,7 +38,7 @@ pub enum Reply {
     /// To Cancel, Drop, SkipLate, Skip.
     Ended(Receipt),
     /// To Complete, Retry, Fail, Abort: this command decided the outcome.
-    Decided(Receipt),
+    OutcomeDecided(Receipt),
     /// To Complete, Retry, Fail, Abort: the outcome had already been decided.
     AlreadyDecided(Receipt),
     /// To Complete: the id has another generation now. To Retry, Fail: a newer attempt or generation exists.
@@ -49,7 +49,7 @@ pub enum Reply {
         rejected: Vec<Position>,
     },
     /// To CloseChildren: the counts, or `None` if the parent has ended.
-    Closed(Option<ChildCounts>),
+    ChildrenClosed(Option<ChildCounts>),
     /// To Release, RaiseFloor, ClearCompleted, SetTopic, SetNamespace, SetShare, SetPause, DeleteTopic.
     Done,
     /// To Business, in the domain's own schema.
@@ -68,7 +68,7 @@ pub struct Receipt {
     pub due: Timestamp,
     /// When it fired, if it did.
     pub fired: Option<FiringEntry>,
-    pub outcome: Outcome,
+    pub outcome: TriggerStatus,
     /// Time of the entry at `log_index`.
     pub decided_at: Timestamp,
     /// The executor whose report was accepted. Empty if there was no report.
@@ -76,7 +76,7 @@ pub struct Receipt {
     /// Attempt that ended it, counted from 1; 0 when it never fired.
     pub attempt: u32,
     /// The fencing token of the delivery that ended it.
-    pub token: Option<Token>,
+    pub token: Option<FencingToken>,
 }
 
 /// The entry that fired a trigger.
@@ -112,7 +112,7 @@ impl ChildCounts {
 
 /// The state of a trigger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum TriggerStatus {
     Scheduled,
     /// Released for delivery.
     Fired,

@@ -42,7 +42,7 @@ impl Timestamp {
     }
 
     /// Returns the next millisecond, saturating at [`Timestamp::MAX`].
-    pub(crate) const fn next(self) -> Self {
+    pub(crate) const fn next_millisecond(self) -> Self {
         self.after(Delay(1))
     }
 

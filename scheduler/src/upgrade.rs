@@ -1,16 +1,16 @@
 //! Feature levels: how behaviour changes in a cluster that is upgraded one node at a time.
 //!
 //! Every replica must apply an entry identically, so apply may depend only on the log, never on the build. Each entry
-//! carries a feature level ([`Entry::level`](crate::command::Entry::level)). The level in force in a partition is the
-//! highest that it has applied, and changed behaviour depends on that level.
+//! carries a feature feature_level ([`Entry::feature_level`](crate::command::Entry::feature_level)). The feature_level
+//! in force in a partition is the highest that it has applied, and changed behaviour depends on that level.
 //!
 //! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
 //! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.
 //! Since the leader chooses the level, an option that holds it back would need no change of format.
 //!
-//! Only the previous release can be in one cluster with this one, so a leader never writes below [`LEVEL_PREVIOUS`].
-//! Apply keeps the behaviour of all lower levels, because the logs of older releases are replayed.
-//! `docs/adr/0009-feature-levels.md` lists the changes of each level.
+//! Only the previous release can be in one cluster with this one, so a leader never writes below
+//! [`PREVIOUS_RELEASE_LEVEL`]. Apply keeps the behaviour of all lower levels, because the logs of older releases are
+//! replayed. `docs/adr/0009-feature-levels.md` lists the changes of each level.
 //!
 //! Levels are plain integers. Each constant is named for the release that introduced its level: [`LEVEL_0_4`] is 4.
 
@@ -35,7 +35,7 @@ pub const RELEASE_PREVIOUS: &str = "0.4.0";
 
 /// The level of [`RELEASE_PREVIOUS`]. Leaders never write below it, so an API handler may use the features of this
 /// level or a lower one without a check.
-pub const LEVEL_PREVIOUS: u32 = LEVEL_0_4;
+pub const PREVIOUS_RELEASE_LEVEL: u32 = LEVEL_0_4;
 
 static ACTS_AS_NEXT_RELEASE: AtomicBool = AtomicBool::new(false);
 
@@ -47,13 +47,13 @@ pub fn act_as_next_release() {
 
 /// Returns whether this process acts as the next release.
 #[inline]
-pub fn simulates_next_release() -> bool {
+pub fn is_acting_as_next_release() -> bool {
     cfg!(feature = "next-level") && ACTS_AS_NEXT_RELEASE.load(Ordering::Relaxed)
 }
 
 /// Returns the highest level that this process can apply. It writes at this level once all members support it.
 pub fn max_supported_level() -> u32 {
-    FEATURE_LEVEL + u32::from(simulates_next_release())
+    FEATURE_LEVEL + u32::from(is_acting_as_next_release())
 }
 
 /// Returns the level at which a leader writes: the highest that its own build and all `others` support, but never below

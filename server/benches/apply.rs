@@ -18,7 +18,7 @@ use node::replica::machine::PartitionMachine;
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, CommittedEntry, StateMachine, Store, StoreConfig};
-use scheduler::command::{Command, Entry, Kind, Schedule, When};
+use scheduler::command::{Command, CommandKind, Entry, Schedule, When};
 
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
@@ -49,7 +49,7 @@ fn entry(payload: &Bytes, partition: usize, first: u64, count: u64) -> Bytes {
     let start = 1_800_000_000_000;
     let one = |number: u64| {
         let spread = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-        let kind = Kind::Schedule(Schedule {
+        let kind = CommandKind::Schedule(Schedule {
             namespace: "default".into(),
             id: format!("load-1-19b2f7c0a11-{partition}{number}"),
             topic: "load-1-19b2f7c0a11".into(),

@@ -51,7 +51,7 @@ pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle,
 }
 
 /// Returns the pages that the client port also has: metrics, and the health checks of load balancers.
-pub(crate) fn client_port_router(node: Node, metrics: PrometheusHandle) -> Router {
+pub(crate) fn metrics_and_health_router(node: Node, metrics: PrometheusHandle) -> Router {
     Router::new()
         .route("/metrics", get(metrics_page))
         .route("/healthz", get(async || "ok\n"))
@@ -70,7 +70,7 @@ async fn public_ready_page(State(state): State<PageState>) -> (StatusCode, &'sta
 async fn metrics_page(State(state): State<PageState>) -> Response {
     // The recorder has the metrics of the whole process. Those of this node's current state follow.
     let mut page = state.metrics.render();
-    page.push_str(&crate::scrape::render_metrics(&state.node).await);
+    page.push_str(&crate::scrape::render_scrape_time_metrics(&state.node).await);
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], page).into_response()
 }
 

@@ -14,7 +14,8 @@ const LOW_MEMORY_BYTES_MAX: u64 = 2 << 30;
 /// Replaces the process with one that uses the low-memory settings, if it has little memory and the operator has not
 /// chosen others. jemalloc reads its settings only at startup. Call it before any thread is started.
 pub fn reexec_if_memory_is_low() {
-    let has_little_memory = node::config::memory_limit().is_some_and(|bytes| bytes <= LOW_MEMORY_BYTES_MAX);
+    let has_little_memory =
+        node::config::process_memory_limit_bytes().is_some_and(|bytes| bytes <= LOW_MEMORY_BYTES_MAX);
     if has_little_memory
         && std::env::var_os(JEMALLOC_VARIABLE).is_none()
         && let Ok(program) = std::env::current_exe()

@@ -7,7 +7,7 @@ use node::config::{Config, OptionValues, ValueOrigin};
 use node::security::vault::Vault;
 use node::time::clock::{Clock, system_time};
 use scheduler::time::Timestamp;
-use tls::folder::{API_KEYS_FILE, OPERATOR, SecretsFolder, TLS_FILES};
+use tls::folder::{API_KEYS_FILE, OPERATOR_KEY_ID, SecretsFolder, TLS_OPTIONS_AND_FILES};
 
 use crate::start::{Listeners, Server};
 
@@ -67,7 +67,7 @@ impl Cluster {
             }
             members.push(raft::Member {
                 node: config.node_id,
-                endpoint: addresses.client.to_string(),
+                client_endpoint: addresses.client.to_string(),
                 peer_endpoint: addresses.peers.to_string(),
             });
             configs.push(config);
@@ -77,7 +77,7 @@ impl Cluster {
             folder.map(|folder| write_api_keys_and_access_files(folder, &members)).transpose()?;
         let clock = match configs.first() {
             Some(config) if !options.virtual_clock => Clock::from_config(config),
-            _ => clock_start.map_or_else(Clock::virtual_now, Clock::virtual_at),
+            _ => clock_start.map_or_else(Clock::virtual_starting_now, Clock::virtual_starting_at),
         };
         let startups = configs.into_iter().zip(listeners).map(|(mut config, listeners)| {
             config.initial_members = members.clone();
@@ -178,7 +178,7 @@ fn node_config(
     // The page `/try`, for trying out sales.
     config.serves_trial_page = true;
     // This protects against DNS rebinding.
-    config.loopback_hosts_only = true;
+    config.requires_loopback_host_header = true;
     config.wallet_enabled |= values.is_default("wallet.enabled");
     Ok(config)
 }
@@ -187,7 +187,7 @@ fn node_config(
 fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionValues) -> Result<(), tls::Error> {
     // `false`: an existing certificate is not renewed.
     folder.write_node_certificate(node, &["127.0.0.1".into(), "localhost".into()], false)?;
-    let files = TLS_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
+    let files = TLS_OPTIONS_AND_FILES.into_iter().chain([("api.keys_file", API_KEYS_FILE)]);
     let files = files.map(|(option, file)| (option, folder.node_dir(node).join(file).display().to_string()));
     for (option, value) in files.chain([("tls.mode", "on".into())]) {
         if values.is_default(option) {
@@ -200,8 +200,8 @@ fn set_up_node_tls(folder: &mut SecretsFolder, node: u64, values: &mut OptionVal
 /// Creates the API keys if needed, and writes the current ports into the access files. Returns the operator's file.
 fn write_api_keys_and_access_files(mut folder: SecretsFolder, members: &[raft::Member]) -> Result<PathBuf, tls::Error> {
     let (nodes, addresses): (Vec<_>, Vec<_>) =
-        members.iter().map(|member| (member.node, format!("https://{}", member.endpoint))).unzip();
-    folder.distribute_api_keys(&nodes, &addresses)?;
+        members.iter().map(|member| (member.node, format!("https://{}", member.client_endpoint))).unzip();
+    folder.ensure_nodes_have_api_keys(&nodes, &addresses)?;
     folder.renew_access_files(&addresses)?;
-    Ok(folder.access_file_path(OPERATOR))
+    Ok(folder.access_file_path(OPERATOR_KEY_ID))
 }

@@ -219,8 +219,8 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             set.extend(data.map(|dir| format!("node.data={dir}")));
             set.extend(json.then(|| "log.format=json".to_string()));
             let config = Config::from_options(&read_options(config.as_deref(), &set)?)?;
-            preflight::check_bootstrap(&config)?;
-            preflight::check_files(&config)?;
+            preflight::reject_accidentally_open_bootstrap(&config)?;
+            preflight::check_key_and_certificate_files(&config)?;
             logs::start(&config)?;
             build_runtime()?.block_on(serve(config, ready_file.as_deref()))
         }
@@ -230,7 +230,7 @@ fn run(command: Command) -> anyhow::Result<ExitCode> {
             values.set("log.filter", "warn,openraft=error".into(), ValueOrigin::Default);
             values.set("cluster.replicas", "3".into(), ValueOrigin::Default);
             values.read_environment(std::env::vars())?;
-            set.iter().try_for_each(|text| values.read_flag(text))?;
+            set.iter().try_for_each(|text| values.set_from_flag(text))?;
             if let Some(replicas) = replicas {
                 values.set("cluster.replicas", replicas.to_string(), ValueOrigin::Flag);
             }
@@ -296,10 +296,10 @@ fn check_config(file: Option<&str>) -> anyhow::Result<()> {
     let warn = |warning: String| eprintln!("bosingakd: warning: {warning}");
     // A file in the working directory can hide one of the same name beside the configuration.
     values.shadowed_file_warnings().into_iter().for_each(warn);
-    preflight::check_files(&config)?;
+    preflight::check_key_and_certificate_files(&config)?;
     Tls::open(&config)?.expiry_warnings().into_iter().for_each(warn);
     // Only a warning here: the check may run in another directory, or on another machine, than the node.
-    let bootstrap_problem = preflight::check_bootstrap(&config).err().map(|error| error.to_string());
+    let bootstrap_problem = preflight::reject_accidentally_open_bootstrap(&config).err().map(|error| error.to_string());
     node::health::warnings::about_config(&config).into_iter().chain(bootstrap_problem).for_each(warn);
     print_line("ok");
     Ok(())
@@ -417,7 +417,7 @@ fn read_options(file: Option<&str>, overrides: &[String]) -> Result<OptionValues
         values.read_file(file)?;
     }
     values.read_environment(std::env::vars())?;
-    overrides.iter().try_for_each(|text| values.read_flag(text))?;
+    overrides.iter().try_for_each(|text| values.set_from_flag(text))?;
     Ok(values)
 }
 

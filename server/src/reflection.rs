@@ -17,8 +17,8 @@ use tower::ServiceExt;
 static SERVICES: LazyLock<Routes> = LazyLock::new(|| {
     let v1 = builder().build_v1().expect("the descriptors are made by the build");
     let v1alpha = builder().build_v1alpha().expect("the descriptors are made by the build");
-    Routes::new(with_gzip!(v1, gzip::CUSTOMER_REQUEST_BYTES_MAX))
-        .add_service(with_gzip!(v1alpha, gzip::CUSTOMER_REQUEST_BYTES_MAX))
+    Routes::new(with_gzip!(v1, gzip::END_USER_REQUEST_BYTES_MAX))
+        .add_service(with_gzip!(v1alpha, gzip::END_USER_REQUEST_BYTES_MAX))
 });
 
 /// Returns the routes of both versions of reflection. Many tools know only the older one.

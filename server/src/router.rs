@@ -39,7 +39,7 @@ pub(crate) fn router(
 
     // The health service needs no API key, so its requests get a small size limit.
     let bytes_max = node.config().message_bytes_max;
-    let small_bytes_max = gzip::CUSTOMER_REQUEST_BYTES_MAX;
+    let small_bytes_max = gzip::END_USER_REQUEST_BYTES_MAX;
     let mut routes = RoutesBuilder::default();
     scheduling.add_grpc(&mut routes);
     routes
@@ -49,19 +49,20 @@ pub(crate) fn router(
 
     let api = http::HttpState::new(gateway.clone(), websockets);
     let clock_routes = rpc::routes::ADVANCE_CLOCK.router(admin::http::advance_clock, &api.with_handler(&admin));
-    let handwritten_routes = scheduling.http(&api).merge(commerce.http_routes(&api)).merge(clock_routes);
+    let handwritten_routes =
+        scheduling.handwritten_http_routes(&api).merge(commerce.handwritten_http_routes(&api)).merge(clock_routes);
     let all_routes = routes
         .routes()
         .into_axum_router()
         .merge(reflection::router())
-        .merge(grpc::router(&gateway))
+        .merge(grpc::declared_calls_router(&gateway))
         .merge(rpc::forwarded::router(&gateway))
-        .merge(admin::identity_route(node))
-        .merge(scheduling.stream_routes())
-        .merge(commerce.grpc_routes())
+        .merge(admin::peer_probe_route(node))
+        .merge(scheduling.client_streaming_routes())
+        .merge(commerce.grpc_stream_routes())
         .merge(http::router(api, handwritten_routes, commerce.page_routes()))
         .merge(console::router(gateway.clone()))
-        .merge(admin_port::client_port_router(node.clone(), metrics))
+        .merge(admin_port::metrics_and_health_router(node.clone(), metrics))
         .fallback(http::fallback);
     // CORS is outermost: a browser sends its preflight request without a key, and must be able to read a rejection.
     http::allow_origins(rpc::authenticate::authenticate(all_routes, gateway), &node.config().allowed_origins)

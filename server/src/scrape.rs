@@ -18,7 +18,7 @@ use scheduler::time::Timestamp;
 use scheduling::Scheduling;
 
 /// Returns the metrics of a node in the Prometheus text format.
-pub async fn render_metrics(node: &Node) -> String {
+pub async fn render_scrape_time_metrics(node: &Node) -> String {
     let config = node.config();
     let mut page = MetricsPage::new(&[("cluster", config.cluster_name.clone()), ("node", config.node_id.to_string())]);
     let leader_replicas = node.led_replicas();
@@ -54,14 +54,14 @@ fn write_fitness(page: &mut MetricsPage, node: &Node) {
 
 fn write_partitions(page: &mut MetricsPage, node: &Node) {
     page.begin_gauge(metrics::HAS_LEADER, "1 if this node knows a leader of the partition. Labels: partition.");
-    for status in node.raft().status() {
+    for status in node.raft().group_statuses() {
         page.add_sample(&[("partition", status.partition.to_string())], status.has_live_leader.into());
     }
     page.begin_gauge(metrics::PENDING_TRIGGERS, "Triggers that wait for their due time. Labels: partition.");
-    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
-    write_by_partition(page, &local, |partition| Some(partition.published_state().pending_trigger_count() as f64));
+    let local: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
+    write_by_partition(page, &local, |partition| Some(partition.published_state().future_trigger_count() as f64));
     page.begin_gauge(
-        metrics::CLOCK_HELD,
+        metrics::TIME_HELD_AFTER_JUMP,
         "1 while the partition's time is held after a clock jump. Labels: partition.",
     );
     write_by_partition(page, &local, |partition| Some(partition.clock_alarm().is_some().into()));
@@ -74,7 +74,7 @@ fn write_canaries(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     );
     write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age()?.as_secs_f64()));
     page.begin_gauge(
-        metrics::CANARY_AGE_MAX,
+        metrics::CANARY_OVERDUE_AGE,
         "Age at which a canary is overdue: 3 intervals plus 5 s. Labels: partition.",
     );
     write_by_partition(page, leader_replicas, |partition| Some(partition.canary_age_max()?.as_secs_f64()));
@@ -87,7 +87,7 @@ fn write_forecast(page: &mut MetricsPage, leader_replicas: &[Replica], now: Time
         due_by_hour.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
     }
     page.begin_gauge(
-        metrics::FORECAST,
+        metrics::TRIGGERS_DUE_PER_HOUR,
         "Triggers due in each coming hour, in partitions that this node leads. Labels: hours_ahead.",
     );
     for (ahead, count) in due_by_hour.into_iter().enumerate() {

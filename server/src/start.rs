@@ -81,7 +81,7 @@ impl Server {
         let addresses = listeners.addresses()?;
         let own_member = raft::Member {
             node: config.node_id,
-            endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
+            client_endpoint: config.advertise_client.clone().unwrap_or_else(|| addresses.client.to_string()),
             peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| addresses.peers.to_string()),
         };
         let node = tasks::open_node(config, own_member.clone(), listeners.peers, clock).await?;
@@ -159,7 +159,7 @@ impl Server {
     /// the calls may each take up to `shutdown.grace`, but neither waits for nodes that are down or stopping too.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
-        self.node.lifecycle().begin_leaving();
+        self.node.lifecycle().announce_shutdown();
         tracing::info!("stopping: transferring leadership");
         let is_only_member = self.node.raft().members().len() <= 1;
         if !is_only_member && !grace.is_zero() {
@@ -178,7 +178,7 @@ impl Server {
     /// Stops without transferring leadership.
     pub async fn stop_without_handover(self) {
         let grace = self.node.config().shutdown_grace;
-        self.node.begin_stopping();
+        self.node.reject_commands_and_end_streams();
         // Streams now end by themselves, and calls in flight get their responses.
         for (name, TaskGroup { tracker, closing }) in [("calls", &self.port_tasks), ("tasks", &self.background_tasks)] {
             tracker.close();
@@ -199,7 +199,8 @@ impl Server {
         loop {
             tokio::time::sleep(self.node.config().election_max).await;
             // A leader counts as live only while a majority acknowledges it.
-            if self.node.raft().status().iter().any(|group| group.leadership.we_lead && !group.has_live_leader) {
+            if self.node.raft().group_statuses().iter().any(|group| group.leadership.we_lead && !group.has_live_leader)
+            {
                 return;
             }
         }

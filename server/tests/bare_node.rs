@@ -9,7 +9,7 @@ use node::replica::machine::{EntryReplies, PartitionMachine};
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{CheckpointConfig, Config, Member, Node, Timing};
-use scheduler::command::{Command, Entry, Kind};
+use scheduler::command::{Command, CommandKind, Entry};
 use tokio::net::TcpListener;
 
 pub const PARTITIONS: u32 = 2;
@@ -18,7 +18,7 @@ pub const LIMIT: Duration = Duration::from_secs(60);
 
 fn config(cluster: &str, dir: &Path, port: u16) -> Config {
     let peer_endpoint = format!("127.0.0.1:{port}");
-    let mut config = Config::new(cluster, Member { node: 1, endpoint: "client:1".into(), peer_endpoint }, dir);
+    let mut config = Config::new(cluster, Member { node: 1, client_endpoint: "client:1".into(), peer_endpoint }, dir);
     config.partitions = PARTITIONS;
     config.timing = Timing {
         heartbeat: Duration::from_millis(80),
@@ -27,7 +27,7 @@ fn config(cluster: &str, dir: &Path, port: u16) -> Config {
     };
     config.checkpoints = CheckpointConfig {
         silent_follower_timeout: Duration::ZERO,
-        interval: Duration::from_millis(10),
+        check_interval: Duration::from_millis(10),
         ..CheckpointConfig::default()
     };
     config.log.segment_bytes = 64 << 10;
@@ -59,7 +59,7 @@ pub async fn open(
 
 /// Waits until this node leads a partition, and returns the term.
 pub async fn leads(node: &Node<PartitionMachine>, partition: u32) -> Option<u64> {
-    let mut leadership = node.group(partition)?.leadership();
+    let mut leadership = node.group(partition)?.watch_leadership();
     let led = tokio::time::timeout(LIMIT / 4, leadership.wait_for(|leadership| leadership.we_lead)).await;
     Some(led.ok()?.ok()?.term)
 }
@@ -68,7 +68,7 @@ pub async fn propose(
     node: &Node<PartitionMachine>,
     partition: u32,
     time: u64,
-    commands: Vec<Kind>,
+    commands: Vec<CommandKind>,
 ) -> Result<EntryReplies, String> {
     let term = leads(node, partition).await.ok_or("no leader")?;
     let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();

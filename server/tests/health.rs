@@ -41,7 +41,7 @@ impl Site {
             partition_count: 1,
             joins_existing_cluster: member.is_none(),
             initial_members: member.map(|_| self.members.clone()).unwrap_or_default(),
-            advertise_client: member.map(|member| member.endpoint.clone()),
+            advertise_client: member.map(|member| member.client_endpoint.clone()),
             advertise_peers: member.map(|member| member.peer_endpoint.clone()),
             log_segment_bytes: 2 << 20,
             ..Config::for_tests(self.dir.path().join(node.to_string()))
@@ -135,7 +135,7 @@ async fn a_restarted_node_counts_only_when_it_has_caught_up() {
     within(servers.remove(2).stop_without_handover()).await;
     switch.send_replace(Route::Throttled(peer_port.clone()));
     let request = proto::v1::ScheduleRequest { payload: MARKER.into(), ..after("a", "t", Duration::from_secs(3_600)) };
-    let mut client = SchedulerServiceClient::new(channel(&site.members[0].endpoint));
+    let mut client = SchedulerServiceClient::new(channel(&site.members[0].client_endpoint));
     until(async || client.schedule(request.clone()).await.ok()).await;
 
     servers.push(site.start(3).await);
@@ -170,9 +170,9 @@ async fn a_restarted_node_counts_only_when_it_has_caught_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_node_reports_a_client_port_that_does_not_lead_to_its_node() {
     let mut site = Site::new();
-    let (own_port, other_port) = (site.members[2].endpoint.clone(), site.members[1].endpoint.clone());
+    let (own_port, other_port) = (site.members[2].client_endpoint.clone(), site.members[1].client_endpoint.clone());
     let (relayed, switch) = relay(Route::To(other_port));
-    site.members[2].endpoint.clone_from(&relayed);
+    site.members[2].client_endpoint.clone_from(&relayed);
     let servers = site.start_all().await;
     let until_reported = async |reason: &str| {
         let expected = format!("node 1 cannot forward calls to node 3 at {relayed}: {reason}");
@@ -191,9 +191,9 @@ async fn every_node_reports_a_client_port_that_does_not_lead_to_its_node() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_client_port_is_blocked_stands_aside_until_it_is_open_again() {
     let mut site = Site::new();
-    let client_port = site.members[0].endpoint.clone();
+    let client_port = site.members[0].client_endpoint.clone();
     let (relayed, switch) = relay(Route::To(client_port.clone()));
-    site.members[0].endpoint = relayed;
+    site.members[0].client_endpoint = relayed;
     let servers = site.start_all().await;
     let leads = |server: &Server| server.node().partitions()[0].is_leader();
     until(async || leads(&servers[0]).then_some(())).await;
@@ -220,7 +220,7 @@ async fn an_unfit_node_reads_from_the_leader() {
     site.members[2].peer_endpoint = relayed;
     let servers = site.start_all().await;
     let [mut healthy, mut unfit] =
-        [0, 2].map(|index| SchedulerServiceClient::new(channel(&site.members[index].endpoint)));
+        [0, 2].map(|index| SchedulerServiceClient::new(channel(&site.members[index].client_endpoint)));
     until(async || servers[0].node().partitions()[0].is_leader().then_some(())).await;
     until(async || (servers[2].node().partitions()[0].leader() == Some(1)).then_some(())).await;
 

@@ -45,16 +45,16 @@ async fn start(config: Config) -> Server {
 
 fn member(server: &Server) -> Member {
     let (node, addresses) = (server.node().raft().id(), server.addresses());
-    Member { node, endpoint: addresses.client.to_string(), peer_endpoint: addresses.peers.to_string() }
+    Member { node, client_endpoint: addresses.client.to_string(), peer_endpoint: addresses.peers.to_string() }
 }
 
 fn connect(server: &Server) -> Channel {
-    channel(&member(server).endpoint)
+    channel(&member(server).client_endpoint)
 }
 
 /// Calls `AddNode` until it succeeds or fails permanently.
 async fn add(through: &Server, member: &Member) -> Result<(), String> {
-    let Member { node, endpoint, peer_endpoint } = member.clone();
+    let Member { node, client_endpoint: endpoint, peer_endpoint } = member.clone();
     let request = AddNodeRequest { node, endpoint, peer_endpoint };
     until(async || match ClusterServiceClient::new(connect(through)).add_node(request.clone()).await {
         Ok(_) => Some(Ok(())),
@@ -73,10 +73,10 @@ async fn assert_rejected(through: &Server, member: &Member, words: &str) {
 /// Waits until every group on these nodes has stored the member's addresses.
 async fn until_stored(servers: &[&Server], member: &Member) {
     let has_them = |group: raft::GroupStatus| {
-        let wanted = (member.node, &member.endpoint, &member.peer_endpoint);
+        let wanted = (member.node, &member.client_endpoint, &member.peer_endpoint);
         group.replicas.iter().any(|it| (it.node, &it.endpoint, &it.peer_endpoint) == wanted)
     };
-    until(async || servers.iter().flat_map(|it| it.node().raft().status()).all(has_them).then_some(())).await;
+    until(async || servers.iter().flat_map(|it| it.node().raft().group_statuses()).all(has_them).then_some(())).await;
 }
 
 /// Starts a cluster that has grown from one node to three.
@@ -113,7 +113,7 @@ async fn a_node_that_can_never_join_is_rejected_and_stays_empty() {
         // It has the same name, but has bootstrapped a cluster of its own.
         let twin = start(config(dir.path(), "twin", 2)).await;
         assert_rejected(&first, &member(&twin), "cannot add node 2").await;
-        let swapped = Member { peer_endpoint: member(&twin).endpoint, ..member(&twin) };
+        let swapped = Member { peer_endpoint: member(&twin).client_endpoint, ..member(&twin) };
         assert_rejected(&first, &swapped, "not a peer port").await;
         join_all([first, twin].map(Server::stop_without_handover)).await;
     }))
@@ -127,13 +127,13 @@ async fn adding_a_member_again_corrects_its_addresses_or_fails() {
         let first = start(Config { initial_replica_count: replicas, ..config(dir.path(), "1", 1) }).await;
         let second = start(joiner(dir.path(), "2", 2)).await;
         let (closed, _socket) = closed();
-        let endpoint = member(&first).endpoint;
+        let endpoint = member(&first).client_endpoint;
         let request = AddNodeRequest { node: 2, endpoint, peer_endpoint: member(&second).peer_endpoint };
         let mut admin = ClusterServiceClient::new(connect(&first));
         let wrong =
             until(async || admin.add_node(request.clone()).await.err().filter(|it| it.code() != Code::Unavailable));
         assert!(wrong.await.message().contains("node 1 responds there"));
-        add(&first, &Member { endpoint: closed.clone(), ..member(&second) }).await.expect("added");
+        add(&first, &Member { client_endpoint: closed.clone(), ..member(&second) }).await.expect("added");
         until(async || first.node().raft().transfer_leadership(1, 2).await.ok()).await;
         add(&first, &member(&second)).await.expect("corrected");
         until_stored(&[&first, &second], &member(&second)).await;
@@ -141,8 +141,12 @@ async fn adding_a_member_again_corrects_its_addresses_or_fails() {
         let forwarded = trigger(&id.expect("an id"));
         until(async || SchedulerServiceClient::new(connect(&first)).schedule(forwarded.clone()).await.ok()).await;
 
-        assert_rejected(&first, &Member { endpoint: closed.clone(), ..member(&first) }, "listen.advertise_client")
-            .await;
+        assert_rejected(
+            &first,
+            &Member { client_endpoint: closed.clone(), ..member(&first) },
+            "listen.advertise_client",
+        )
+        .await;
         assert_rejected(&first, &Member { peer_endpoint: closed.clone(), ..member(&second) }, "does not respond").await;
         let empty = start(joiner(dir.path(), "empty", 2)).await;
         assert_rejected(&first, &member(&empty), "has none of its data").await;
@@ -170,7 +174,7 @@ async fn assert_not_member(outsider: &Server, inside: &Server) {
     assert_eq!(reason(admin.remove_node(RemoveNodeRequest { node: 9 }).await), elsewhere);
     assert_eq!(reason(ExecutorServiceClient::new(connect(outsider)).leaders(LeadersRequest {}).await), elsewhere);
 
-    let client = Client::builder().endpoints([outsider, inside].map(|it| member(it).endpoint));
+    let client = Client::builder().endpoints([outsider, inside].map(|it| member(it).client_endpoint));
     let client = client.timeout(PATIENCE).attempt_timeout(PATIENCE).connect_lazy().expect("valid");
     assert_eq!(client.cluster_status().await.expect("a status").node, inside.node().raft().id());
     let error = client.remove_node(RemoveNodeRequest { node: 9 }).await.expect_err("unknown");
@@ -185,7 +189,7 @@ async fn a_node_that_is_not_a_member_reports_only_that() {
         let waiting = start(joiner(dir.path(), "4", 4)).await;
         assert_not_member(&waiting, &second).await;
 
-        let client = Client::builder().endpoints([member(&second).endpoint]).timeout(PATIENCE);
+        let client = Client::builder().endpoints([member(&second).client_endpoint]).timeout(PATIENCE);
         let client = client.attempt_timeout(PATIENCE).connect_lazy().expect("valid");
         until(async || (third.node().raft().members().len() == 3).then_some(())).await;
         third.stop_without_handover().await;

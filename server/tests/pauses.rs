@@ -11,7 +11,7 @@ use proto::admin::v1::{ListAuditRequest, StatusRequest};
 use proto::v1;
 use proto::v1::namespace_service_client::NamespaceServiceClient;
 use proto::v1::topic_service_client::TopicServiceClient;
-use scheduler::command::{DeleteTopic, Kind};
+use scheduler::command::{CommandKind, DeleteTopic};
 use scheduler::time::Delay;
 use server::start::{Listeners, Server};
 use tonic::Request;
@@ -47,7 +47,7 @@ fn paused(node: &Node, partition: usize) -> Option<(bool, bool)> {
 async fn lose_first(server: Server, holder: &Server) -> Config {
     let config = server.node().config().clone();
     within(server.stop_without_handover()).await;
-    until(async || (!holder.node().partitions()[0].has_leader()).then_some(())).await;
+    until(async || (!holder.node().partitions()[0].has_confirmed_leader()).then_some(())).await;
     config
 }
 
@@ -123,7 +123,7 @@ async fn a_trigger_that_falls_due_during_a_missed_pause_does_not_fire() {
 
     // A virtual clock needs no other node's agreement.
     let later = holder.node().clock().wall_time().after(Delay::from_secs(7_200));
-    let server = restart_with(config, Clock::virtual_at(later)).await;
+    let server = restart_with(config, Clock::virtual_starting_at(later)).await;
     let first = server.node().partitions()[0].clone();
     until(async || (first.local_watermark() >= later).then_some(())).await;
     let get = v1::GetTopicRequest { name: "mail".into(), ..Default::default() };
@@ -218,11 +218,11 @@ async fn a_partition_that_missed_the_deletion_of_a_paused_topic_gets_it_later() 
     within(one.topics().pause_topic(pause)).await.expect("paused");
     let stored = |partition: usize| {
         let find = |rows: &dyn scheduler::store::Read| scheduler::read::find_topic(rows, "default", "mail");
-        replica(one.partitions()[partition]).point_read_local(find).expect("readable").expect("a topic")
+        replica(one.partitions()[partition]).small_read_local(find).expect("readable").expect("a topic")
     };
-    let (version, pause_stamp) = (stored(0).version + 1, stored(0).settings.pause_stamp + 1);
+    let (version, pause_stamp) = (stored(0).settings_version + 1, stored(0).settings.pause_stamp + 1);
     let command = DeleteTopic { namespace: "default".into(), topic: "mail".into(), version, pause_stamp };
-    within(first.commit_scheduler_command(Kind::DeleteTopic(command))).await.expect("deleted");
+    within(first.commit_scheduler_command(CommandKind::DeleteTopic(command))).await.expect("deleted");
     until(async || stored(1).deleted.then_some(())).await;
     assert!(stored(0).deleted && !stored(1).is_paused());
     drop(first);

@@ -14,7 +14,7 @@ impl Ports {
 
     pub fn member(&self, node: u64) -> raft::Member {
         let [endpoint, peer_endpoint] = self.0[node as usize - 1].each_ref().map(address);
-        raft::Member { node, endpoint, peer_endpoint }
+        raft::Member { node, client_endpoint: endpoint, peer_endpoint }
     }
 
     pub fn listeners(&self, node: u64) -> Listeners {

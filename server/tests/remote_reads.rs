@@ -147,7 +147,7 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
 
     within(node.raft().move_partition(1, &[node.raft().id()])).await.expect("moves");
     let feed = until(async || partition.replica_if_leader()).await.published_state().clone();
-    let mut record = feed.record_watchers().watch("default", "gift a");
+    let mut record = feed.business_record_watchers().watch("default", "gift a");
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "local", "mail", [1]).await).await;
     // The leader's tasks run on the replica that has arrived.
     let series = format!("{BASE}/series/{}", ids_in(&one, 1, "often", 1)[0]);
@@ -157,7 +157,7 @@ async fn a_watch_follows_a_partition_that_arrives_and_leaves() {
 
     within(node.raft().move_partition(1, &[holder(&one).raft().id()])).await.expect("moves");
     within(record.changed()).await;
-    assert_eq!((replicas(node), feed.pending_trigger_count(), feed.topics().len()), (vec![0], 0, 0));
+    assert_eq!((replicas(node), feed.future_trigger_count(), feed.topics().len()), (vec![0], 0, 0));
     expect(&mut events, v1::WatchEventKind::Changed, schedule(&one, "again", "mail", [1]).await).await;
     assert_eq!(http.get(&format!("{BASE}/topics/mail")).await.json["counts"]["scheduled"], "10");
     let metrics = page(one.server.addresses().admin, "/metrics").await;

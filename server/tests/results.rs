@@ -212,7 +212,7 @@ async fn open_waits_are_limited_and_leave_room_for_other_calls() {
 
     for server in [&one.server, one.host(1)] {
         let waiting = open_wait(&channel(&server.addresses().client.to_string()), one.host(1), other).await;
-        server.node().begin_stopping();
+        server.node().reject_commands_and_end_streams();
         assert_eq!(reason(within(waiting).await.unwrap()).1, "SHUTTING_DOWN");
         let probe = replica(one.partition_of(other)).published_state().trigger_watchers().watch("default", other);
         until(async || (probe.other_watcher_count() == 0).then_some(())).await;
@@ -263,7 +263,7 @@ async fn the_largest_outputs_stay_within_the_limits_of_queues_and_messages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn blocked_work_and_progress_on_a_standing_clock() {
-    let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(START_MS));
     let one = One::open(tempfile::tempdir().unwrap(), clock.clone(), |config| config.partition_count = 1).await;
     let mut work = Work::open(one.executor(), "e", "t", 0, Vec::new()).await;
 
@@ -274,7 +274,7 @@ async fn blocked_work_and_progress_on_a_standing_clock() {
     let close = async |id: &str| {
         one.scheduler().close_children(v1::CloseChildrenRequest { id: id.into(), ..Default::default() }).await.unwrap();
     };
-    clock.advance_to(Timestamp::from_millis(START_MS + 999));
+    clock.advance_if_virtual(Timestamp::from_millis(START_MS + 999));
     close("in-time").await;
     let delivery = work.deliveries().await.remove(0);
     assert_eq!((delivery.id.as_str(), delivery.first), ("in-time", true));

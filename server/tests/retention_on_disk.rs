@@ -6,11 +6,11 @@ use std::path::Path;
 
 use bytes::Bytes;
 use node::replica::feed::PublishedState;
-use node::replica::machine::{PartitionMachine, RaftRows};
+use node::replica::machine::{PartitionMachine, StoreReadAdapter};
 use node::replica::recount::Recounter;
 use prost::Message;
 use raft::{Batch, CommittedEntry, StateMachine, Store, StoreConfig};
-use scheduler::command::{Cancel, Command, CompleteRun, Entry, Kind, RaiseFloor, Schedule, Token, When};
+use scheduler::command::{Cancel, Command, CommandKind, CompleteRun, Entry, FencingToken, RaiseFloor, Schedule, When};
 use scheduler::lane::{Class, Generation, LaneId, TopicId};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
@@ -42,7 +42,7 @@ impl Replica {
         Replica::open(tempfile::tempdir().unwrap(), 0)
     }
 
-    fn apply(&mut self, entry: &(u64, Vec<Kind>)) -> Vec<Reply> {
+    fn apply(&mut self, entry: &(u64, Vec<CommandKind>)) -> Vec<Reply> {
         self.applied += 1;
         let commands = entry.1.iter().map(|kind| Command { kind: Some(kind.clone()) }).collect();
         let payload = Entry { time: entry.0, commands, feature_level: 1 }.encode_to_vec().into();
@@ -74,7 +74,7 @@ impl Replica {
             }
         };
         let mut replica = Replica::open(left, 0);
-        replica.applied = read::meta(&RaftRows(&replica.store)).unwrap().applied_index;
+        replica.applied = read::meta(&StoreReadAdapter(&replica.store)).unwrap().applied_index;
         replica
     }
 }
@@ -95,8 +95,8 @@ fn copy(files: &BTreeMap<OsString, u64>, from: &Path, to: &Path) -> std::io::Res
     Ok(())
 }
 
-fn schedule(fingerprint: u64, at: u64) -> Kind {
-    Kind::Schedule(Schedule {
+fn schedule(fingerprint: u64, at: u64) -> CommandKind {
+    CommandKind::Schedule(Schedule {
         namespace: "shop".into(),
         id: "a".into(),
         topic: "mail".into(),
@@ -109,14 +109,14 @@ fn schedule(fingerprint: u64, at: u64) -> Kind {
 }
 
 /// Returns a log that reuses one id just before and just after its retention of seven days ends.
-fn log() -> Vec<(u64, Vec<Kind>)> {
+fn log() -> Vec<(u64, Vec<CommandKind>)> {
     let lane = LaneId::new(TopicId(0), Class::Normal).number();
     let generation = Generation::new(1, 0);
     let run = CompleteRun {
         lane,
         executors: vec!["e1".into()],
         executor_counts: vec![1],
-        token: Some(Token { epoch: 1, term: 1, counter: 1 }),
+        token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
         due_deltas: vec![1_000],
         generation_deltas: vec![generation.number() as i64],
         ..CompleteRun::default()
@@ -126,16 +126,16 @@ fn log() -> Vec<(u64, Vec<Kind>)> {
     let week = 7 * DAY_MS;
     vec![
         (1_000, vec![schedule(1, 1_000)]),
-        (2_000, vec![Kind::CompleteRun(run)]),
-        (3_000, vec![Kind::RaiseFloor(floor)]),
+        (2_000, vec![CommandKind::CompleteRun(run)]),
+        (3_000, vec![CommandKind::RaiseFloor(floor)]),
         (2_000 + week - 1, vec![schedule(2, 30 * DAY_MS)]),
-        (2_000 + week, vec![schedule(2, 30 * DAY_MS), Kind::Cancel(cancel)]),
+        (2_000 + week, vec![schedule(2, 30 * DAY_MS), CommandKind::Cancel(cancel)]),
         (2_000 + week + 60_000, vec![]),
         (2_000 + 2 * week, vec![schedule(3, 60 * DAY_MS)]),
     ]
 }
 
-/// Fails if `retention::marks` uses the floor instead of `forgotten`.
+/// Fails if `retention::read_marks` uses the floor instead of `forgotten`.
 #[test]
 fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtable() {
     let log = log();
@@ -144,7 +144,7 @@ fn id_reused_after_retention_same_answer_also_after_a_crash_that_lost_the_memtab
     assert!(matches!(&expected[3][0], Reply::Refused(Refusal::AlreadyExists(_))), "{:?}", expected[3]);
     assert!(matches!(expected[4][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[4]);
     assert!(matches!(expected[6][0], Reply::Scheduled { replayed: false, .. }), "{:?}", expected[6]);
-    let digest = |replica: &Replica| read::digest(&RaftRows(&replica.store)).unwrap();
+    let digest = |replica: &Replica| read::digest(&StoreReadAdapter(&replica.store)).unwrap();
 
     for flush in 0..=log.len() {
         let mut replica = Replica::fresh();

@@ -71,7 +71,7 @@ impl One {
             let (endpoint, peer_endpoint) = (bound.client.to_string(), bound.peers.to_string());
             (config.advertise_client, config.advertise_peers) = (Some(endpoint.clone()), Some(peer_endpoint.clone()));
             let server = Server::start(config, listeners, clock.clone()).await.expect("starts");
-            (server, raft::Member { node, endpoint, peer_endpoint })
+            (server, raft::Member { node, client_endpoint: endpoint, peer_endpoint })
         };
         let ((server, first), (holder, second)) =
             tokio::join!(start(config.node_id, config.data_dir.clone()), start(config.node_id + 1, holder_data));
@@ -84,7 +84,7 @@ impl One {
             node.wait_until_ready().await;
         })))
         .await;
-        let one = One { server, channel: channel(&members[0].endpoint), dir, holder: Some(holder) };
+        let one = One { server, channel: channel(&members[0].client_endpoint), dir, holder: Some(holder) };
         until(async || one.partitions().iter().all(|it| it.feature_level_for_writes() == FEATURE_LEVEL).then_some(()))
             .await;
         one
@@ -128,7 +128,7 @@ impl One {
         let mut metrics = page(self.server.addresses().admin, "/metrics").await;
         if let Some(holder) = &self.holder {
             // The holder also reports its copy of partition 0.
-            let gauges = server::scrape::render_metrics(holder.node()).await;
+            let gauges = server::scrape::render_scrape_time_metrics(holder.node()).await;
             metrics.extend(gauges.split_inclusive('\n').filter(|line| !line.contains("partition=\"0\"")));
         }
         metrics
@@ -405,7 +405,7 @@ pub async fn cluster(dir: &std::path::Path, nodes: u32, settings: &[&str]) -> Cl
 pub async fn cluster_with_clock(dir: &std::path::Path, nodes: u32, virtual_clock: bool, settings: &[&str]) -> Cluster {
     let mut values = cluster_values();
     for setting in ["storage.free_space_min=0B"].iter().chain(settings) {
-        values.read_flag(setting).expect("an option");
+        values.set_from_flag(setting).expect("an option");
     }
     let options = Options { nodes, virtual_clock, data: dir.into(), port: 0 };
     let cluster = within(Cluster::start(&options, &values)).await.expect("starts");
@@ -420,7 +420,7 @@ pub async fn bind_members(configs: impl IntoIterator<Item = Config>) -> Vec<(Con
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let bound = listeners.addresses().expect("bound");
         let (endpoint, peer_endpoint) = (bound.client.to_string(), bound.peers.to_string());
-        members.push(raft::Member { node: config.node_id, endpoint, peer_endpoint });
+        members.push(raft::Member { node: config.node_id, client_endpoint: endpoint, peer_endpoint });
         nodes.push((config, listeners));
     }
     nodes

@@ -19,15 +19,15 @@ use proto::admin::v1::cluster_service_client::ClusterServiceClient;
 use proto::admin::v1::{AddNodeRequest, StatusRequest, StatusResponse};
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
-use scheduler::command::{Command, Entry, Kind, Schedule, When};
-use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_PREVIOUS, RELEASE_PREVIOUS};
+use scheduler::command::{Command, CommandKind, Entry, Schedule, When};
+use scheduler::upgrade::{FEATURE_LEVEL, PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS};
 use server::start::{Listeners, Server};
 
 use crate::ports::Ports;
 use crate::results::{complete, take, with_output};
 use crate::support::{channel, unlocked, until, within};
 
-const OLD_LEVEL: u32 = LEVEL_PREVIOUS - 1;
+const OLD_LEVEL: u32 = PREVIOUS_RELEASE_LEVEL - 1;
 const SEGMENT_BYTES: u64 = 8 << 20;
 
 /// The ports and data directories of three nodes with one partition. The ports stay bound between starts.
@@ -112,9 +112,9 @@ impl raft::CallHandler for OldResponder {
 async fn schedule(nodes: &[&Old], id: &str) {
     let (namespace, topic) = ("default".into(), "t".into());
     let schedule = Schedule { namespace, id: id.into(), topic, when: Some(When::After(1_000)), ..Schedule::default() };
-    let commands = vec![Command { kind: Some(Kind::Schedule(schedule)) }];
+    let commands = vec![Command { kind: Some(CommandKind::Schedule(schedule)) }];
     let index = until(async || {
-        let leader = nodes.iter().find(|old| old.raft.status()[0].leadership.we_lead)?;
+        let leader = nodes.iter().find(|old| old.raft.group_statuses()[0].leadership.we_lead)?;
         let group = &leader.raft.groups()[0];
         let entry =
             Entry { time: Clock::real().wall_time().as_millis(), commands: commands.clone(), feature_level: OLD_LEVEL };
@@ -183,9 +183,9 @@ async fn a_node_below_the_level_of_the_cluster_is_not_added() {
     let server = site.start(Config { initial_members: vec![site.ports.member(1)], ..site.config(1) }).await.unwrap();
     until(async || (server.node().partitions()[0].feature_level_for_writes() == FEATURE_LEVEL).then_some(())).await;
     let mut client = ClusterServiceClient::new(channel(&server.addresses().client.to_string()));
-    for (node, level) in [(2, LEVEL_PREVIOUS), (3, OLD_LEVEL)] {
+    for (node, level) in [(2, PREVIOUS_RELEASE_LEVEL), (3, OLD_LEVEL)] {
         let old = site.start_at_level(node, level).await;
-        let raft::Member { endpoint, peer_endpoint, .. } = site.ports.member(node);
+        let raft::Member { client_endpoint: endpoint, peer_endpoint, .. } = site.ports.member(node);
         let error = within(client.add_node(AddNodeRequest { node, endpoint, peer_endpoint })).await.unwrap_err();
         assert_eq!(error.code(), tonic::Code::FailedPrecondition, "{error}");
         assert!(error.message().contains(&format!("feature level {level}")), "{error}");
@@ -211,7 +211,7 @@ async fn a_majority_starts_from_old_data_and_reports_a_member_that_returns_old()
         (client.get(get.clone()).await.ok()?.into_inner().trigger?.state() == v1::TriggerState::Fired).then_some(())
     })
     .await;
-    until_status(&first, |status| status.partitions[0].feature_level == LEVEL_PREVIOUS).await;
+    until_status(&first, |status| status.partitions[0].feature_level == PREVIOUS_RELEASE_LEVEL).await;
 
     let old = site.start_old(3).await;
     let has_alarm = |status: &StatusResponse| {

@@ -7,7 +7,7 @@ use std::process::Command as Process;
 use std::time::Instant;
 
 use bytes::Bytes;
-use node::replica::machine::{PartitionMachine, RaftRows};
+use node::replica::machine::{PartitionMachine, StoreReadAdapter};
 use node::time::clock::Clock;
 use proto::v1;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
@@ -30,12 +30,14 @@ const ROUNDS: u64 = 30;
 const END: u64 = 1_030_000;
 
 async fn open(dir: &Path) -> Result<Node<PartitionMachine>, raft::Error> {
-    bare_node::open("test", dir, |config| (config.checkpoints.log_bytes, config.log.segments_max) = (100 << 10, 4))
-        .await
+    bare_node::open("test", dir, |config| {
+        (config.checkpoints.after_applied_bytes, config.log.segments_max) = (100 << 10, 4)
+    })
+    .await
 }
 
-fn schedule(id: String, at: u64) -> Kind {
-    Kind::Schedule(Schedule {
+fn schedule(id: String, at: u64) -> CommandKind {
+    CommandKind::Schedule(Schedule {
         namespace: "shop".into(),
         id,
         topic: "mail".into(),
@@ -50,8 +52,8 @@ fn schedule(id: String, at: u64) -> Kind {
     })
 }
 
-fn cancel(id: String) -> Kind {
-    Kind::Cancel(Cancel { namespace: "shop".into(), id, ..Cancel::default() })
+fn cancel(id: String) -> CommandKind {
+    CommandKind::Cancel(Cancel { namespace: "shop".into(), id, ..Cancel::default() })
 }
 
 /// Fills a partition with scheduled, completed, retried, failed and cancelled triggers.
@@ -71,7 +73,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             namespace: "shop".into(),
             id: format!("{round}-{place}"),
             generation: scheduled(place).generation.number(),
-            token: Some(Token { epoch: 1, term: 1, counter: 1 }),
+            token: Some(FencingToken { epoch: 1, term: 1, counter: 1 }),
             attempt: 1,
             executor: "e".into(),
         };
@@ -79,20 +81,20 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
             .map(|place| Success { position: scheduled(place), executor: "e".into(), token_counter: place as u64 })
             .into();
         let mut commands = vec![
-            Kind::CompleteRun(run_codec::encode(lane, 1, 1, successes.iter())),
-            Kind::Complete(Complete {
+            CommandKind::CompleteRun(run_codec::encode(lane, 1, 1, successes.iter())),
+            CommandKind::Complete(Complete {
                 delivery: Some(report(10)),
                 business_command: Bytes::new(),
                 output: Bytes::new(),
             }),
-            Kind::Retry(Retry { delivery: Some(report(12)), retry_after_ms: 70_000, ..Retry::default() }),
-            Kind::Fail(Fail { delivery: Some(report(14)), error: "no".into() }),
+            CommandKind::Retry(Retry { delivery: Some(report(12)), retry_after_ms: 70_000, ..Retry::default() }),
+            CommandKind::Fail(Fail { delivery: Some(report(14)), error: "no".into() }),
             cancel(format!("{round}-1")),
         ];
         if round % 3 != 2 {
             let floor = scheduled(6);
             let (due, generation) = (floor.due.as_millis(), floor.generation.number());
-            commands.push(Kind::RaiseFloor(RaiseFloor { lane: lane.number(), due, generation }));
+            commands.push(CommandKind::RaiseFloor(RaiseFloor { lane: lane.number(), due, generation }));
         }
         let replies = propose(node, partition, time, commands).await.unwrap().replies;
         assert!(!replies.iter().any(|reply| matches!(reply, Reply::Refused(_))), "{replies:?}");
@@ -124,7 +126,7 @@ async fn digests(dir: &Path) -> Option<Vec<[u8; 32]>> {
                 return None;
             }
         }
-        digests.push(read::digest(&RaftRows(&group.store()?)).ok()?);
+        digests.push(read::digest(&StoreReadAdapter(&group.store()?)).ok()?);
     }
     node.shutdown().await;
     Some(digests)
@@ -298,8 +300,8 @@ async fn a_damaged_row_is_never_answered() {
         }
         let Some(store) = group.store() else { continue };
         for id in ids.iter().filter(|_| !compared) {
-            match read::get(&RaftRows(&store), "shop", id) {
-                Ok(view) => assert_eq!(view, read::get(&RaftRows(&sound_store), "shop", id).unwrap()),
+            match read::get_trigger(&StoreReadAdapter(&store), "shop", id) {
+                Ok(view) => assert_eq!(view, read::get_trigger(&StoreReadAdapter(&sound_store), "shop", id).unwrap()),
                 Err(error) => assert!(error.to_string().contains("checksum"), "{error}"),
             }
         }
@@ -307,7 +309,7 @@ async fn a_damaged_row_is_never_answered() {
         // `RunNow` on a trigger that has not fired has to read its row.
         for id in &ids {
             let (namespace, id) = ("shop".to_owned(), id.clone());
-            let command = Kind::RunNow(RunNow { namespace, id, ..RunNow::default() });
+            let command = CommandKind::RunNow(RunNow { namespace, id, ..RunNow::default() });
             if halted() || propose(&node, 0, END, vec![command]).await.is_err() {
                 break;
             }

@@ -92,7 +92,7 @@ impl World {
     /// Starts a node on the data in `dir`, without executors.
     pub async fn open(dir: tempfile::TempDir, now: u64, change: impl FnOnce(&mut Config)) -> World {
         let key = dir.path().join("gift.key");
-        let clock = Clock::virtual_at(Timestamp::from_millis(now));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(now));
         let one = One::open(dir, clock, |config| {
             config.gift_key_file = Some(key);
             config.gift_link_base = "https://gift.test/g/".into();

@@ -136,7 +136,7 @@ async fn local_times_follow_new_zone_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term() {
     let (dir, clock) =
-        (tempfile::tempdir().unwrap(), Clock::virtual_at(Timestamp::from_millis(ms("2027-01-10T00:00Z"))));
+        (tempfile::tempdir().unwrap(), Clock::virtual_starting_at(Timestamp::from_millis(ms("2027-01-10T00:00Z"))));
     let (mut nodes, mut members) = (Vec::new(), Vec::new());
     for node in 1..=2 {
         let mut config = Config::for_tests(dir.path().join(node.to_string()));
@@ -146,7 +146,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
         let addresses = listeners.addresses().unwrap();
         members.push(raft::Member {
             node,
-            endpoint: addresses.client.to_string(),
+            client_endpoint: addresses.client.to_string(),
             peer_endpoint: addresses.peers.to_string(),
         });
         nodes.push((config, listeners));
@@ -156,7 +156,7 @@ async fn while_nodes_differ_status_warns_and_the_newer_one_moves_in_every_term()
         Server::start(config, listeners, clock.clone())
     });
     let servers = within(futures::future::try_join_all(starting)).await.unwrap();
-    let to = channel(&members[0].endpoint);
+    let to = channel(&members[0].client_endpoint);
     let cluster = || admin::v1::cluster_service_client::ClusterServiceClient::new(to.clone());
     let lead = async |node: u64| {
         until(async || {

@@ -1,11 +1,11 @@
 //! Normalizes phone numbers, e-mail addresses and languages. The domain crate decides whether a message channel, such
 //! as SMS, can use the result.
 
-use crate::text::normalize_ascii;
+use crate::text::fold_lookalikes_and_trim;
 
 /// Normalizes a phone number to `+` and digits. A number without a country code is Korean. Empty input stays empty.
 pub fn normalize_phone(input: &str) -> Option<String> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     if input.is_empty() {
         return Some(input);
     }
@@ -26,7 +26,7 @@ pub fn normalize_phone(input: &str) -> Option<String> {
 /// Like [`normalize_phone`], for a spreadsheet cell. It restores the leading 0 or + of a Korean mobile number that the
 /// spreadsheet treated as a numeric value.
 pub fn normalize_phone_in_cell(input: &str) -> Option<String> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let input = input.trim_start_matches('\'');
     let digits =
         crate::number::parse_whole(input).map_or_else(|| input.replace([' ', '-'], ""), |number| number.to_string());
@@ -40,12 +40,12 @@ pub fn normalize_phone_in_cell(input: &str) -> Option<String> {
 /// Normalizes an e-mail address, and removes `mailto:`. Returns `None` for a doubled, leading or trailing dot, which is
 /// a typing error. Empty input stays empty.
 pub fn normalize_email(input: &str) -> Option<String> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let address = input.strip_prefix("mailto:").unwrap_or(&input);
     (input.is_empty() || !address.split(['.', '@']).any(str::is_empty)).then(|| address.to_owned())
 }
 
 /// Returns the language of a tag or a locale: `ko` for `ko-KR` and for `ko_KR.UTF-8`.
 pub fn language_code(input: &str) -> String {
-    normalize_ascii(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
+    fold_lookalikes_and_trim(input).split(['-', '_']).next().unwrap_or_default().to_ascii_lowercase()
 }

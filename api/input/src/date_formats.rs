@@ -3,7 +3,7 @@
 use jiff::SignedDuration;
 use jiff::civil::{Date, date};
 
-use crate::text::{normalize_ascii, to_nfc};
+use crate::text::{fold_lookalikes_and_trim, to_nfc};
 
 const MONTHS: [&str; 12] = [
     "january",
@@ -93,7 +93,7 @@ pub fn parse_time_of_day(input: &str) -> Option<SignedDuration> {
 }
 
 fn normalize_lowercase(input: &str) -> String {
-    normalize_ascii(&to_nfc(input)).to_lowercase()
+    fold_lookalikes_and_trim(&to_nfc(input)).to_lowercase()
 }
 
 fn parse_decimal(text: &str) -> Option<f64> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs::{EUC_KR, Encoding, UTF_8};
 
-use crate::text::{is_blank, is_stray_control, normalize_line_endings};
+use crate::text::{is_invisible_control, looks_like_white_space, normalize_line_endings};
 
 /// Reads a text file and decodes it with [`decode_text`].
 pub fn read_text(path: impl AsRef<Path>) -> io::Result<String> {
@@ -56,7 +56,7 @@ fn replace_unusual_spaces(text: &str) -> String {
             (Some(expected), _) if expected == c => terminator = None,
             (None, '"' | '\'') => terminator = Some(c),
             (None, '#') => terminator = Some('\n'),
-            (None, _) if !c.is_ascii() && (is_blank(c) || is_stray_control(c)) => return ' ',
+            (None, _) if !c.is_ascii() && (looks_like_white_space(c) || is_invisible_control(c)) => return ' ',
             _ => {}
         }
         c

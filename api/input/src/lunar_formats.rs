@@ -7,7 +7,7 @@ use std::fmt;
 
 use jiff::civil::{Date, DateTime};
 
-use crate::text::{normalize_ascii, to_nfc, truncate};
+use crate::text::{fold_lookalikes_and_trim, to_nfc, truncate};
 use crate::{date_formats, lunar};
 
 /// The markers of a lunar date, and whether each means a leap month. A word comes before its own prefixes.
@@ -38,7 +38,7 @@ impl std::error::Error for Error {}
 
 /// Replaces a lunar date at the start of a text by its solar date, and keeps the rest: `음력 2027-08-15 09:00` becomes
 /// `2027-09-15 09:00`. Returns `None` if the text is not marked as lunar.
-pub fn to_solar(input: &str) -> Result<Option<String>, Error> {
+pub fn to_solar_if_marked_lunar(input: &str) -> Result<Option<String>, Error> {
     Ok(split_solar_date_and_rest(input)?
         .map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))
 }
@@ -46,7 +46,7 @@ pub fn to_solar(input: &str) -> Result<Option<String>, Error> {
 /// Parses a lunar date and a time of day, such as `09:00` or `오전 9시`. A date without a time means 00:00. Returns
 /// `None` if the text is not marked as lunar.
 pub fn parse_date_time(input: &str) -> Result<Option<DateTime>, Error> {
-    let Some(solar) = to_solar(input)? else { return Ok(None) };
+    let Some(solar) = to_solar_if_marked_lunar(input)? else { return Ok(None) };
     // The solar date begins with its year, so no order of day and month needs to be given.
     let (day, time) = date_formats::parse_date_and_time(&solar, None).map_err(|_| unreadable_error(input))?;
     Ok(Some(DateTime::from(day).saturating_add(time.unwrap_or_default())))
@@ -54,21 +54,21 @@ pub fn parse_date_time(input: &str) -> Result<Option<DateTime>, Error> {
 
 /// Returns the date at the start of a text that is marked as lunar. The calendar may not have that date.
 pub fn parse_if_marked_lunar(input: &str) -> Option<lunar::Date> {
-    let text = normalize_ascii(&to_nfc(input));
+    let text = fold_lookalikes_and_trim(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     reader.take_date().filter(|_| reader.is_lunar)
 }
 
 /// Returns whether a column header declares that all of its dates are lunar, as `발송일(음력)` does.
 pub fn is_lunar_header(header: &str) -> bool {
-    let header = normalize_ascii(&to_nfc(header)).to_lowercase();
+    let header = fold_lookalikes_and_trim(&to_nfc(header)).to_lowercase();
     let contains_any = |words: &[&str]| words.iter().any(|word| header.contains(word));
     contains_any(&["음력", "(음)", "lunar"]) && !contains_any(&["양력", "양/", "/양", "solar"])
 }
 
 /// Returns the solar date of a lunar date, and the text that follows it.
 fn split_solar_date_and_rest(input: &str) -> Result<Option<(Date, String)>, Error> {
-    let text = normalize_ascii(&to_nfc(input));
+    let text = fold_lookalikes_and_trim(&to_nfc(input));
     let mut reader = LunarDateReader { rest: &text, is_lunar: false, is_leap: false };
     match reader.take_date() {
         Some(date) if reader.is_lunar => {
@@ -198,15 +198,18 @@ mod tests {
 
     #[test]
     fn keeps_the_text_after_the_date() {
-        assert_eq!(to_solar("음력 2027-08-15T09:00 Asia/Seoul").unwrap().unwrap(), "2027-09-15 09:00 Asia/Seoul");
-        assert_eq!(to_solar("음 2027.8.15 Turkey").unwrap().unwrap(), "2027-09-15 Turkey");
+        assert_eq!(
+            to_solar_if_marked_lunar("음력 2027-08-15T09:00 Asia/Seoul").unwrap().unwrap(),
+            "2027-09-15 09:00 Asia/Seoul"
+        );
+        assert_eq!(to_solar_if_marked_lunar("음 2027.8.15 Turkey").unwrap().unwrap(), "2027-09-15 Turkey");
     }
 
     #[test]
     fn a_text_without_a_marker_is_not_lunar() {
         for given in ["", "2027-08-15", "2027년 8월 15일 09:00", "2027-08-15 Europe/London", "15 July 2027", "46432"]
         {
-            assert_eq!(to_solar(given), Ok(None), "{given}");
+            assert_eq!(to_solar_if_marked_lunar(given), Ok(None), "{given}");
         }
     }
 

@@ -1,10 +1,10 @@
 //! Whole numbers and amounts of money.
 
-use crate::text::normalize_ascii;
+use crate::text::fold_lookalikes_and_trim;
 
 /// Parses `4500`, `4,500` or `4500.00`. Rejects `4.000` and `45,00`, whose meaning depends on the country.
 pub fn parse_whole(input: &str) -> Option<u64> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let digits = input.strip_suffix(".0").or_else(|| input.strip_suffix(".00")).unwrap_or(&input);
     let has_valid_commas = digits.split_once(',').is_none_or(|(first, rest)| {
         (1..=3).contains(&first.len()) && !first.starts_with('0') && rest.split(',').all(|group| group.len() == 3)
@@ -15,7 +15,7 @@ pub fn parse_whole(input: &str) -> Option<u64> {
 
 /// Like [`parse_whole`], but also accepts the currency: `4,500원`, `₩4,500`, `KRW 4500`.
 pub fn parse_won(input: &str) -> Option<u64> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let strip_currency = |unit| input.strip_prefix(unit).or_else(|| input.strip_suffix(unit));
     parse_whole(["원", "₩", "￦", "won", "KRW"].into_iter().find_map(strip_currency).unwrap_or(&input))
 }

@@ -5,35 +5,35 @@ use std::borrow::Cow;
 use unicode_normalization::{IsNormalized, UnicodeNormalization, is_nfc_quick};
 use unicode_segmentation::UnicodeSegmentation;
 
-/// Normalizes a single line, such as a name. Like [`normalize_lines`], but replaces every blank and line break with a
-/// space.
-pub fn normalize_line(input: &str) -> String {
-    normalize_lines(input).replace(is_blank, " ")
+/// Normalizes a single line, such as a name. Like [`normalize_multiline`], but replaces every blank and line break with
+/// a space.
+pub fn normalize_single_line(input: &str) -> String {
+    normalize_multiline(input).replace(looks_like_white_space, " ")
 }
 
 /// Normalizes a message: converts it to NFC with LF line endings, and removes control characters and surrounding
 /// blanks. Returns an empty string if it has no visible character.
-pub fn normalize_lines(input: &str) -> String {
-    if input.chars().all(|c| is_blank(c) || is_stray_control(c) || is_joiner(c)) {
+pub fn normalize_multiline(input: &str) -> String {
+    if input.chars().all(|c| looks_like_white_space(c) || is_invisible_control(c) || is_joiner(c)) {
         return String::new();
     }
-    let text: String = normalize_line_endings(input).chars().filter(|c| !is_stray_control(*c)).collect();
-    to_nfc(&text).trim_matches(is_blank).to_owned()
+    let text: String = normalize_line_endings(input).chars().filter(|c| !is_invisible_control(*c)).collect();
+    to_nfc(&text).trim_matches(looks_like_white_space).to_owned()
 }
 
 /// Normalizes a number, code or address that should be ASCII. Full-width forms, dashes and blanks become ASCII, and
 /// invisible characters are removed.
 ///
 /// This is not NFKC, which would turn `4²` into 42.
-pub fn normalize_ascii(input: &str) -> String {
+pub fn fold_lookalikes_and_trim(input: &str) -> String {
     let to_ascii = |c: char| match c {
         '！'..='～' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
         // The last is a Korean vowel that phone keyboards offer for a hyphen.
         '\u{2010}'..='\u{2015}' | '\u{2212}' | '\u{fe63}' | 'ㅡ' => '-',
-        c if is_blank(c) => ' ',
+        c if looks_like_white_space(c) => ' ',
         c => c,
     };
-    let text: String = input.chars().filter(|c| !is_stray_control(*c) && !is_joiner(*c)).map(to_ascii).collect();
+    let text: String = input.chars().filter(|c| !is_invisible_control(*c) && !is_joiner(*c)).map(to_ascii).collect();
     text.trim().to_owned()
 }
 
@@ -74,13 +74,13 @@ pub fn truncate(text: &str, code_points: usize) -> &str {
 }
 
 /// Matches white space, Hangul fillers and the blank Braille pattern.
-pub(crate) fn is_blank(c: char) -> bool {
+pub(crate) fn looks_like_white_space(c: char) -> bool {
     c.is_whitespace() || matches!(c, '\u{3164}' | '\u{ffa0}' | '\u{2800}')
 }
 
 /// Matches the invisible characters that come with copied text: control characters, soft hyphens, zero-width spaces and
 /// bidirectional controls.
-pub(crate) fn is_stray_control(c: char) -> bool {
+pub(crate) fn is_invisible_control(c: char) -> bool {
     c.is_control() && !c.is_whitespace()
         || matches!(c, '\u{ad}' | '\u{200b}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
 }

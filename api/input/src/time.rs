@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 
-use crate::text::normalize_ascii;
+use crate::text::fold_lookalikes_and_trim;
 
 /// The default time zone.
 pub const DEFAULT_ZONE: &str = "Asia/Seoul";
@@ -14,7 +14,7 @@ pub const DEFAULT_ZONE: &str = "Asia/Seoul";
 /// Callers write the end of the year 9999 to mean "no end", but [`Timestamp`] ends 26 hours earlier. A time in those
 /// hours becomes the last second that it can hold.
 pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
-    let text = normalize_ascii(input);
+    let text = fold_lookalikes_and_trim(input);
     text.parse().ok().or_else(|| {
         // Check the syntax with the same time one year earlier, which is in range.
         format!("9998-12-{}", text.strip_prefix("9999-12-")?).parse::<Timestamp>().ok()?;
@@ -28,7 +28,7 @@ pub fn parse_timestamp(input: &str) -> Option<Timestamp> {
 /// is rejected as a likely range if it would end later on the same day, or before 03:00 on the next. So `2027-02-14
 /// 18:00-05:00` is still a time with an offset.
 pub fn parse_human_timestamp(input: &str) -> Option<Timestamp> {
-    let text = normalize_ascii(input);
+    let text = fold_lookalikes_and_trim(input);
     let times = text.split_once(' ').and_then(|(_, times)| times.split_once('-'));
     let is_range = times.is_some_and(|(start, end)| start.len() == end.len() && (start < end || end < "03"));
     parse_timestamp(&text).filter(|_| !is_range)
@@ -43,13 +43,13 @@ pub fn restore_offset_plus(input: String) -> String {
 
 /// Parses a date in the format 2027-02-14.
 pub fn parse_date(input: &str) -> Option<Date> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     input.parse().ok().filter(|day: &Date| day.to_string() == input)
 }
 
 /// Parses a date and a time without an offset, separated by `T` or a space. 24:00 means the end of the day.
 pub fn parse_date_time(input: &str) -> Option<DateTime> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let (date, time) = input.split_once(['T', ' '])?;
     if matches!(time, "24:00" | "24:00:00") {
         return Some(parse_date(date)?.tomorrow().ok()?.into());
@@ -62,7 +62,7 @@ pub fn parse_date_time(input: &str) -> Option<DateTime> {
 /// Splits `2027-02-14 09:00 Asia/Seoul` or `2027-02-14T09:00[Asia/Seoul]` into a text for [`parse_date_time`] and a
 /// zone, which may be empty. A date without a time means 00:00.
 pub fn split_time_and_zone(input: &str) -> Option<(String, String)> {
-    let input = normalize_ascii(input);
+    let input = fold_lookalikes_and_trim(input);
     let bracketed = input.strip_suffix(']').and_then(|text| text.split_once('['));
     let last_word = input.rsplit_once(' ').filter(|(_, word)| word.starts_with(char::is_alphabetic));
     let (time, zone) = bracketed.or(last_word).unwrap_or((&input, ""));

@@ -179,10 +179,10 @@ proptest! {
     /// A response may be sent back in a request, and a forwarded call is normalized again.
     #[test]
     fn normalization_is_idempotent(given in "(.|[ \r\n\u{200b}\u{200d}\u{3164}\u{301}\u{1100}\u{1161}a/.]){0,12}") {
-        for read in [text::normalize_line, text::normalize_lines, text::normalize_ascii] {
+        for read in [text::normalize_single_line, text::normalize_multiline, text::fold_lookalikes_and_trim] {
             prop_assert_eq!(read(&read(&given)), read(&given));
         }
-        let _ = (link::token_from_url(&given), contact::normalize_phone(&given), contact::normalize_email(&given), time::split_time_and_zone(&given), number::parse_won(&given));
+        let _ = (link::trimmed_last_path_segment(&given), contact::normalize_phone(&given), contact::normalize_email(&given), time::split_time_and_zone(&given), number::parse_won(&given));
     }
 }
 

@@ -19,13 +19,14 @@ pub(crate) fn expand_to_local_time(object: RawJson<'_>) -> Result<Option<String>
         };
     };
     if object.members_except(KEYS)?.any(|(_, value)| !value.is_null()) {
-        return Err(Error::without_path("expected one of date, local, at, got several"));
+        return Err(Error::for_whole_message("expected one of date, local, at, got several"));
     }
     let text = date.decode_string().ok().flatten().unwrap_or_default();
     // Converts a lunar date to the Gregorian calendar. `None` means that the date is not lunar.
-    let solar = input::lunar_formats::to_solar(&text).map_err(|error| Error::for_field("date", error.to_string()))?;
+    let solar = input::lunar_formats::to_solar_if_marked_lunar(&text)
+        .map_err(|error| Error::for_field("date", error.to_string()))?;
     let day = input::time::parse_date(solar.as_deref().unwrap_or(&text))
-        .ok_or_else(|| date.expected_error("a date such as 2027-02-14").with_path_prefix("date"))?;
+        .ok_or_else(|| date.mismatch_error("a date such as 2027-02-14").with_path_prefix("date"))?;
     let date_time = match time {
         None => day.to_string(),
         Some(time) => {
@@ -33,9 +34,9 @@ pub(crate) fn expand_to_local_time(object: RawJson<'_>) -> Result<Option<String>
                 .decode_string()
                 .ok()
                 .flatten()
-                .map(|text| format!("{day}T{}", input::text::normalize_ascii(&text)));
+                .map(|text| format!("{day}T{}", input::text::fold_lookalikes_and_trim(&text)));
             let text = text.filter(|text| input::time::parse_date_time(text).is_some());
-            text.ok_or_else(|| time.expected_error("a time such as 09:30").with_path_prefix("time"))?
+            text.ok_or_else(|| time.mismatch_error("a time such as 09:30").with_path_prefix("time"))?
         }
     };
     Ok(Some(json!({ "dateTime": date_time }).to_string()))

@@ -29,7 +29,7 @@ impl EncodedMessage {
     ) -> Result<EncodedMessage, Error> {
         let layout = layout::by_name(name)?;
         let mut reader = RequestReader::new();
-        reader.read(layout, &mut members.into_iter())?;
+        reader.encode_as_protobuf(layout, &mut members.into_iter())?;
         Ok(EncodedMessage { layout, bytes: reader.into_bytes() })
     }
 
@@ -42,8 +42,8 @@ impl EncodedMessage {
         // The fast writer does not support every value, so fall back to reflection.
         out.truncate(start);
         let message = DynamicMessage::decode(self.layout.descriptor.clone(), self.bytes.as_slice());
-        let json = field_options::dynamic_to_http_json(&message.map_err(Error::without_path)?)?;
-        serde_json::to_writer(out, &json).map_err(Error::without_path)
+        let json = field_options::dynamic_to_http_json(&message.map_err(Error::for_whole_message)?)?;
+        serde_json::to_writer(out, &json).map_err(Error::for_whole_message)
     }
 
     /// Returns a string field, or `None` if the message has no such field.

@@ -19,7 +19,7 @@ pub static DESCRIPTOR_POOL: LazyLock<DescriptorPool> =
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct JsonOptions {
     /// The field's name in JSON. Empty means its ProtoJSON name.
-    pub name: String,
+    pub json_name_override: String,
     /// A 64-bit integer is written as a number instead of a string.
     pub is_written_as_number: bool,
     /// Requests must include the field.
@@ -49,7 +49,7 @@ fn parse_json_options(declared: &DynamicMessage) -> JsonOptions {
     let flag = |name: &str| declared.get_field_by_name(name).and_then(|value| value.as_bool()).unwrap_or_default();
     let name = declared.get_field_by_name("name").and_then(|value| value.as_str().map(str::to_owned));
     JsonOptions {
-        name: name.unwrap_or_default(),
+        json_name_override: name.unwrap_or_default(),
         is_written_as_number: flag("number"),
         is_required: flag("required"),
         accepts_date_shorthand: flag("day"),
@@ -66,14 +66,14 @@ pub fn json_options(field: &FieldDescriptor) -> &'static JsonOptions {
 
 /// Returns the name of a field in the HTTP API.
 pub fn http_field_name(field: &FieldDescriptor) -> String {
-    let name = json_options(field).name.as_str();
+    let name = json_options(field).json_name_override.as_str();
     if name.is_empty() { field.json_name().to_owned() } else { name.to_owned() }
 }
 
 /// Converts a dynamic message into ProtoJSON. Fails if a value has no JSON representation.
 pub fn dynamic_to_proto_json(message: &DynamicMessage) -> Result<Value, Error> {
     let options = SerializeOptions::new().skip_default_fields(false);
-    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::without_path)
+    message.serialize_with_options(serde_json::value::Serializer, &options).map_err(Error::for_whole_message)
 }
 
 /// Converts a dynamic message into the JSON of an HTTP response. Fails if a value has no JSON representation.

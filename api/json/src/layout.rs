@@ -51,7 +51,7 @@ pub(crate) struct FieldLayout {
     pub kind: ValueKind,
     pub options: &'static JsonOptions,
     /// A response omits the field if it is not set.
-    pub is_optional: bool,
+    pub is_omitted_if_unset: bool,
     /// The first field of the same oneof, or else this field.
     pub oneof_group: usize,
     /// The `_local` field that is an alternative to this timestamp.
@@ -94,14 +94,14 @@ static LAYOUTS: LazyLock<Vec<MessageLayout>> =
 
 /// Returns the layout of the message with this full name.
 pub(crate) fn by_name(name: &str) -> Result<&'static MessageLayout, Error> {
-    let unknown = || Error::without_path(format!("{name} is not a message of the protocol"));
+    let unknown = || Error::for_whole_message(format!("{name} is not a message of the protocol"));
     LAYOUT_INDEX_BY_NAME.get(name).copied().map(by_index).ok_or_else(unknown)
 }
 
 /// Finds a field by its name in the HTTP API, in ProtoJSON, or in the .proto file.
 pub fn find_field(message: &MessageDescriptor, name: &str) -> Option<FieldDescriptor> {
     let layout = by_name(message.full_name()).ok()?;
-    let key = layout.find_request_key(name).filter(|key| key.spelling == KeySpelling::Plain)?;
+    let key = layout.find_request_json_key(name).filter(|key| key.spelling == KeySpelling::Plain)?;
     Some(layout.fields[key.field_index].descriptor.clone())
 }
 
@@ -111,7 +111,7 @@ pub(crate) fn by_index(index: usize) -> &'static MessageLayout {
 
 impl MessageLayout {
     /// Finds a key of a request: a field's name in ProtoJSON, in the .proto file, or in the HTTP API.
-    pub fn find_request_key(&self, name: &str) -> Option<&JsonKey> {
+    pub fn find_request_json_key(&self, name: &str) -> Option<&JsonKey> {
         self.request_keys.iter().find(|key| key.name == name)
     }
 
@@ -135,8 +135,9 @@ impl MessageLayout {
             };
             response_keys.extend(keys(json_name).into_iter().filter(|key| key.spelling != KeySpelling::Json));
             request_keys.extend(keys(json_name));
-            let other_names =
-                [field.name(), &options.name].into_iter().filter(|name| !name.is_empty() && *name != json_name);
+            let other_names = [field.name(), &options.json_name_override]
+                .into_iter()
+                .filter(|name| !name.is_empty() && *name != json_name);
             aliases.extend(other_names.flat_map(keys));
             let (cardinality, kind) = cardinality_and_kind(field);
             let oneof = field.containing_oneof();
@@ -149,7 +150,7 @@ impl MessageLayout {
                 cardinality,
                 kind,
                 options,
-                is_optional: field.supports_presence(),
+                is_omitted_if_unset: field.supports_presence(),
                 oneof_group: first_of_oneof.unwrap_or(index),
                 local_time_field: declared.iter().position(|other| other.name() == local),
                 items_max: proto::limits::max_items(descriptor.full_name(), field.number()),

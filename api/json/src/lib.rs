@@ -62,17 +62,19 @@ pub fn message_descriptor(name: &str) -> Result<MessageDescriptor, Error> {
 }
 
 /// Converts the members of a JSON object into a message. Fails like [`EncodedMessage::from_json_members`].
-pub fn from_members<'a, M: Name + Default>(members: impl IntoIterator<Item = Member<'a>>) -> Result<M, Error> {
+pub fn message_from_object_members<'a, M: Name + Default>(
+    members: impl IntoIterator<Item = Member<'a>>,
+) -> Result<M, Error> {
     decode(&EncodedMessage::from_json_members(&M::full_name(), members)?.into_bytes())
 }
 
 fn decode<M: Name + Default>(bytes: &[u8]) -> Result<M, Error> {
-    M::decode(bytes).map_err(Error::without_path)
+    M::decode(bytes).map_err(Error::for_whole_message)
 }
 
 /// Converts JSON text into a message.
 pub fn parse<M: Name + Default>(text: &str) -> Result<M, Error> {
-    from_members(Document::parse(text)?.json().members()?)
+    message_from_object_members(Document::parse(text)?.json().members()?)
 }
 
 /// Converts an object that the program has built into a message. Use [`parse`] for input, because a `Value` rounds
@@ -97,15 +99,18 @@ pub fn parse_batch_items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<R
         }
         name != "items"
     });
-    reader.read(batch_layout, &mut other_members)?;
+    reader.encode_as_protobuf(batch_layout, &mut other_members)?;
     // If `items` is repeated, `get` checks that its values agree. That takes another pass over the text.
     let list = if list_count > 1 { document.json().get("items")? } else { list };
-    let (Some(list), Some(key)) = (list, batch_layout.find_request_key("items")) else { return Ok(Vec::new()) };
+    let (Some(list), Some(key)) = (list, batch_layout.find_request_json_key("items")) else { return Ok(Vec::new()) };
     let within_items = |error: Error| error.with_path_prefix("items");
     let mut items = Vec::new();
     for item in list.items().map_err(within_items)? {
         reader.count_item(&batch_layout.fields[key.field_index], items.len() + 1).map_err(within_items)?;
-        items.push(syntax::as_object(item).and_then(|item| decode(reader.read(item_layout, &mut item.members()?)?)));
+        items.push(
+            syntax::require_object_or_empty(item)
+                .and_then(|item| decode(reader.encode_as_protobuf(item_layout, &mut item.members()?)?)),
+        );
     }
     reader.check_total_items().map(|()| items).map_err(within_items)
 }
@@ -127,5 +132,5 @@ pub fn to_http_json<M: Name>(message: &M) -> Result<Value, Error> {
 
 fn to_dynamic<M: Name>(message: &M) -> Result<DynamicMessage, Error> {
     DynamicMessage::decode(message_descriptor(&M::full_name())?, message.encode_to_vec().as_slice())
-        .map_err(Error::without_path)
+        .map_err(Error::for_whole_message)
 }

@@ -62,13 +62,15 @@ impl<'a> PayloadWriter<'a, '_> {
     fn write_value(&mut self, token: &str, depth: usize) -> Result<(), Error> {
         match token {
             "[" | "{" if depth == DEPTH_MAX => {
-                return Err(Error::without_path(format!("expected at most {DEPTH_MAX} levels of lists and objects")));
+                return Err(Error::for_whole_message(format!(
+                    "expected at most {DEPTH_MAX} levels of lists and objects"
+                )));
             }
             "[" => self.write_list(depth + 1)?,
             "{" => self.write_object(depth + 1)?,
             _ if token.starts_with('"') && token.contains('\\') => {
                 let text = tokens::decode_string(token)?;
-                serde_json::to_writer(&mut *self.out, &text).map_err(Error::without_path)?;
+                serde_json::to_writer(&mut *self.out, &text).map_err(Error::for_whole_message)?;
             }
             _ => match self.rounded_number(token) {
                 Some(number) => self.out.extend_from_slice(number.to_string().as_bytes()),
@@ -116,7 +118,7 @@ impl<'a> PayloadWriter<'a, '_> {
                 .chunk_by(|a, b| a.0 == b.0)
                 .flat_map(|same_key| &same_key[duplicates_to_drop(same_key.len())..]);
             let kept: Vec<_> = kept.map(|(_, bytes)| bytes.clone()).collect();
-            wire::rearrange(self.out, start, kept);
+            wire::replace_tail_with_ranges(self.out, start, kept);
         }
         self.close(b'}');
         Ok(())

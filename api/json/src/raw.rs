@@ -39,7 +39,7 @@ impl<'a> RawJson<'a> {
 
     /// Returns the keys and values of an object, including repeated keys. Also accepts `[]`, which PHP writes for an
     /// empty object.
-    pub(crate) fn entries(self) -> Result<impl Iterator<Item = (RawJson<'a>, RawJson<'a>)> + Clone, Error> {
+    pub(crate) fn map_entries(self) -> Result<impl Iterator<Item = (RawJson<'a>, RawJson<'a>)> + Clone, Error> {
         let mut contents = self.tokens_inside("{", "an object")?.map(RawJson);
         Ok(std::iter::from_fn(move || contents.next().zip(contents.next())))
     }
@@ -47,7 +47,7 @@ impl<'a> RawJson<'a> {
     /// Returns the members of an object whose keys are field names, including repeated ones.
     pub fn members(self) -> Result<impl Iterator<Item = Member<'a>> + Clone, Error> {
         // A key that cannot be decoded stays as it is, and matches no field.
-        Ok(self.entries()?.map(|(key, value)| (key.decode_string().ok().flatten().unwrap_or(key.0.into()), value)))
+        Ok(self.map_entries()?.map(|(key, value)| (key.decode_string().ok().flatten().unwrap_or(key.0.into()), value)))
     }
 
     /// Like [`members`](Self::members), without those of these names.
@@ -70,8 +70,8 @@ impl<'a> RawJson<'a> {
     }
 
     /// Returns the error for a value that is not `expectation`.
-    pub(crate) fn expected_error(self, expectation: &str) -> Error {
-        Error::without_path(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
+    pub(crate) fn mismatch_error(self, expectation: &str) -> Error {
+        Error::for_whole_message(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
     }
 
     /// Returns the canonical form, in which numbers keep their text. Falls back to the original text on an error.
@@ -86,7 +86,7 @@ impl<'a> RawJson<'a> {
         match tokens.next_token() {
             first if first == opening => Ok(tokens),
             "[" | "{" if is_closing(tokens.clone().next_token()) => Ok(tokens),
-            _ => Err(self.expected_error(expectation)),
+            _ => Err(self.mismatch_error(expectation)),
         }
     }
 }

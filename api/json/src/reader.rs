@@ -50,7 +50,7 @@ impl RequestReader {
 
     /// Encodes the members of an object. Fails on an unknown field, an invalid value, too many items, or a field with
     /// two values.
-    pub fn read(
+    pub fn encode_as_protobuf(
         &mut self,
         layout: &MessageLayout,
         members: &mut dyn Iterator<Item = Member<'_>>,
@@ -68,7 +68,7 @@ impl RequestReader {
         self.items_total += 1;
         match field.items_max {
             // Only the text of `Exceeded` is used, so its field name is empty. The callers add the path.
-            Some(max) if count > max => Err(Error::without_path(Exceeded::items("", max).expected)),
+            Some(max) if count > max => Err(Error::for_whole_message(Exceeded::items("", max).expected)),
             _ => self.check_total_items(),
         }
     }
@@ -78,7 +78,7 @@ impl RequestReader {
             return Ok(());
         }
         let expected = Exceeded::items("", ITEMS_TOTAL_MAX).expected;
-        Err(Error::without_path(format!("{expected} in all lists and maps of the request")))
+        Err(Error::for_whole_message(format!("{expected} in all lists and maps of the request")))
     }
 
     fn encode_message(
@@ -90,7 +90,7 @@ impl RequestReader {
         let mut encoded_fields = Vec::<EncodedField<'_>>::new();
         let mut has_unused_bytes = false;
         for (name, value) in members {
-            let key = layout.find_request_key(&name).ok_or_else(|| no_such_field(layout, &name))?;
+            let key = layout.find_request_json_key(&name).ok_or_else(|| no_such_field(layout, &name))?;
             if value.is_null() {
                 // Other parsers let a later null remove the earlier value, so the request is ambiguous.
                 if encoded_fields.iter().any(|earlier| earlier.key.name == key.name) {
@@ -133,7 +133,11 @@ impl RequestReader {
         }
         if has_unused_bytes || !encoded_fields.is_sorted_by_key(|encoded| encoded.written_field_index) {
             encoded_fields.sort_unstable_by_key(|encoded| encoded.written_field_index);
-            wire::rearrange(&mut self.out, start, encoded_fields.into_iter().map(|encoded| encoded.bytes));
+            wire::replace_tail_with_ranges(
+                &mut self.out,
+                start,
+                encoded_fields.into_iter().map(|encoded| encoded.bytes),
+            );
         }
         Ok(())
     }
@@ -164,7 +168,7 @@ impl RequestReader {
             && let Some(text) = value.decode_string()?
             && parse_timestamp(&text).is_none()
         {
-            let local = parse_local_time(&text).ok_or_else(|| value.expected_error(EXPECTED_TIMESTAMP_OR_LOCAL))?;
+            let local = parse_local_time(&text).ok_or_else(|| value.mismatch_error(EXPECTED_TIMESTAMP_OR_LOCAL))?;
             wire::put_bytes(&mut self.out, layout.fields[local_field].number, &local.encode_to_vec());
             return Ok(local_field);
         }
@@ -173,7 +177,7 @@ impl RequestReader {
             (Cardinality::Map, _) => self.encode_map(field, value)?,
             (Cardinality::Single, KeySpelling::Plain) => self.encode_value(field, field.number, value)?,
             (Cardinality::Single, KeySpelling::Text) => {
-                let text = value.decode_string()?.ok_or_else(|| value.expected_error("text"))?;
+                let text = value.decode_string()?.ok_or_else(|| value.mismatch_error("text"))?;
                 wire::put_bytes(&mut self.out, field.number, text.as_bytes());
             }
             (Cardinality::Single, KeySpelling::Json) => {
@@ -187,7 +191,7 @@ impl RequestReader {
             wire::take_field(&mut &self.out[value_start..]),
             Some((_, WireValue::Varint(0) | WireValue::Bytes([])))
         );
-        if is_default && field.cardinality == Cardinality::Single && !field.is_optional {
+        if is_default && field.cardinality == Cardinality::Single && !field.is_omitted_if_unset {
             self.out.truncate(value_start);
         }
         Ok(key.field_index)
@@ -210,7 +214,7 @@ impl RequestReader {
     fn encode_map(&mut self, field: &FieldLayout, value: RawJson<'_>) -> Result<(), Error> {
         let start = self.out.len();
         let mut entries: BTreeMap<Cow<'_, str>, Range<usize>> = BTreeMap::new();
-        for (key, value) in value.entries()? {
+        for (key, value) in value.map_entries()? {
             let key = key.decode_string()?.unwrap_or_default();
             let value_start = self.out.len();
             if !value.is_null() {
@@ -230,7 +234,7 @@ impl RequestReader {
                 }
             }
         }
-        wire::rearrange(&mut self.out, start, entries.into_values());
+        wire::replace_tail_with_ranges(&mut self.out, start, entries.into_values());
         Ok(())
     }
 
@@ -274,7 +278,7 @@ fn conflict_error(layout: &MessageLayout, earlier: &EncodedField<'_>, key: &Json
     let field = &layout.fields[index];
     if earlier.written_field_index != index && earlier.key.field_index != key.field_index {
         let choices = join_names(layout.fields.iter().filter(|other| other.oneof_group == field.oneof_group));
-        return Error::without_path(format!("expected one of {choices}, got several"));
+        return Error::for_whole_message(format!("expected one of {choices}, got several"));
     }
     if earlier.key.field_index != key.field_index {
         let [short, long] =

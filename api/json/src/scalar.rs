@@ -17,21 +17,21 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: RawJson<'_>, out: &
     match &field.kind {
         ValueKind::Bool => {
             let flag = text.unwrap_or(value.0).trim().to_ascii_lowercase().parse::<bool>();
-            wire::put_varint(out, number, flag.map_err(|_| value.expected_error("true or false"))?.into());
+            wire::put_varint(out, number, flag.map_err(|_| value.mismatch_error("true or false"))?.into());
         }
         ValueKind::Uint32 => wire::put_varint(out, number, parse_unsigned(field, value, text, u32::MAX.into())?),
         ValueKind::Uint64 => wire::put_varint(out, number, parse_unsigned(field, value, text, u64::MAX)?),
         ValueKind::Enum(names) => wire::put_varint(out, number, parse_enum(names, value, text)? as u64),
-        ValueKind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.expected_error("text"))?.as_bytes()),
+        ValueKind::String => wire::put_bytes(out, number, text.ok_or_else(|| value.mismatch_error("text"))?.as_bytes()),
         ValueKind::Bytes => {
-            wire::put_bytes(out, number, &text.and_then(decode_base64).ok_or_else(|| value.expected_error("base64"))?)
+            wire::put_bytes(out, number, &text.and_then(decode_base64).ok_or_else(|| value.mismatch_error("base64"))?)
         }
         ValueKind::Timestamp => {
             let expectation = "an RFC 3339 timestamp such as \"2027-02-13T15:00:00Z\"";
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(parse_timestamp).ok_or_else(|| value.expected_error(expectation))?.encode_to_vec(),
+                &text.and_then(parse_timestamp).ok_or_else(|| value.mismatch_error(expectation))?.encode_to_vec(),
             );
         }
         ValueKind::Duration => {
@@ -39,11 +39,13 @@ pub(crate) fn write(field: &FieldLayout, number: u32, value: RawJson<'_>, out: &
             wire::put_bytes(
                 out,
                 number,
-                &text.and_then(parse_duration).ok_or_else(|| value.expected_error(expectation))?.encode_to_vec(),
+                &text.and_then(parse_duration).ok_or_else(|| value.mismatch_error(expectation))?.encode_to_vec(),
             );
         }
         // No JSON request has a field of another kind.
-        _ => return Err(Error::without_path(format!("no value of kind {:?} can be read", field.descriptor.kind()))),
+        _ => {
+            return Err(Error::for_whole_message(format!("no value of kind {:?} can be read", field.descriptor.kind())));
+        }
     }
     Ok(())
 }
@@ -70,8 +72,8 @@ fn parse_unsigned(field: &FieldLayout, value: RawJson<'_>, text: Option<&str>, m
         // Protobuf cannot tell an explicit 0 from an unset field, so this 0 is sent as the sentinel `proto::NONE`.
         Some(0) if field.options.zero_means_none && field.cardinality == Cardinality::Single => Ok(proto::NONE.into()),
         Some(number) => Ok(number),
-        None if is_money() => Err(value.expected_error("a whole number of won such as 4500")),
-        None => Err(value.expected_error(&format!("a whole number from 0 to {max}"))),
+        None if is_money() => Err(value.mismatch_error("a whole number of won such as 4500")),
+        None => Err(value.mismatch_error(&format!("a whole number from 0 to {max}"))),
     }
 }
 
@@ -85,6 +87,6 @@ fn parse_enum(names: &[(String, i32)], value: RawJson<'_>, text: Option<&str>) -
     enum_number.ok_or_else(|| {
         // The first name is that of UNSPECIFIED.
         let names: Vec<&str> = names.iter().skip(1).map(|(name, _)| *name).collect();
-        value.expected_error(&format!("one of {}", names.join(", ")))
+        value.mismatch_error(&format!("one of {}", names.join(", ")))
     })
 }

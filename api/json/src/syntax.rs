@@ -41,7 +41,7 @@ pub fn split_values(text: &str) -> Result<Vec<RawJson<'_>>, Error> {
 }
 
 /// Applies the rules of [`Document::parse`] to a part of a document.
-pub(crate) fn as_object(json: RawJson<'_>) -> Result<RawJson<'_>, Error> {
+pub(crate) fn require_object_or_empty(json: RawJson<'_>) -> Result<RawJson<'_>, Error> {
     Ok(if is_empty_object(json.0)? { RawJson("{}") } else { json })
 }
 
@@ -51,9 +51,9 @@ fn is_empty_object(text: &str) -> Result<bool, Error> {
         "" | "null" | "[]" => Ok(true),
         text if text.starts_with('{') => Ok(false),
         text => {
-            let beginning = input::text::normalize_line(input::text::truncate(text, 20));
+            let beginning = input::text::normalize_single_line(input::text::truncate(text, 20));
             let expected = r#"expected an object in JSON such as {"id": "a"}"#;
-            Err(Error::without_path(format!("{expected}, got text that begins with {beginning}")))
+            Err(Error::for_whole_message(format!("{expected}, got text that begins with {beginning}")))
         }
     }
 }

@@ -20,7 +20,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 /// first name in `variants` must be that prefix followed by `UNSPECIFIED`.
 pub fn find_enum_value<T: Copy>(variants: &[(&str, T)], name: &str) -> Option<T> {
     let prefix = variants.first()?.0.strip_suffix("UNSPECIFIED")?;
-    let name = input::text::normalize_ascii(name).to_ascii_uppercase().replace('-', "_");
+    let name = input::text::fold_lookalikes_and_trim(name).to_ascii_uppercase().replace('-', "_");
     let variant = variants.iter().find(|(text, _)| *text == name || text.strip_prefix(prefix) == Some(name.as_str()));
     variant.map(|(_, value)| *value)
 }

@@ -97,7 +97,7 @@ pub(crate) fn end_delimited(out: &mut Vec<u8>, start: usize) {
 }
 
 /// Replaces the bytes from `start` on with these parts of them.
-pub(crate) fn rearrange(out: &mut Vec<u8>, start: usize, parts: impl IntoIterator<Item = Range<usize>>) {
+pub(crate) fn replace_tail_with_ranges(out: &mut Vec<u8>, start: usize, parts: impl IntoIterator<Item = Range<usize>>) {
     let end = out.len();
     parts.into_iter().for_each(|part| out.extend_from_within(part));
     out.drain(start..end);

@@ -43,7 +43,7 @@ impl<'a> ResponseWriter<'a, '_> {
         for key in &layout.response_keys {
             let field = &layout.fields[key.field_index];
             let raw = self.value_stack[stack_start + key.field_index];
-            if field.is_optional && matches!(raw, WireValue::Absent) {
+            if field.is_omitted_if_unset && matches!(raw, WireValue::Absent) {
                 continue;
             }
             // A key such as `payloadText` repeats a bytes field as a string, if it is valid UTF-8.

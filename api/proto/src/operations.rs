@@ -34,7 +34,7 @@ impl Operation {
     }
 }
 
-macro_rules! operations {
+macro_rules! impl_operation_from_requests {
     ($($kind:ident($request:ty)),+) => {$(
         impl From<$request> for Operation {
             fn from(request: $request) -> Operation {
@@ -44,4 +44,9 @@ macro_rules! operations {
     )+};
 }
 
-operations!(Schedule(ScheduleRequest), Cancel(CancelRequest), Reschedule(RescheduleRequest), RunNow(RunNowRequest));
+impl_operation_from_requests!(
+    Schedule(ScheduleRequest),
+    Cancel(CancelRequest),
+    Reschedule(RescheduleRequest),
+    RunNow(RunNowRequest)
+);

@@ -42,7 +42,7 @@ pub struct Message(pub(crate) [Cow<'static, str>; 3]);
 
 impl Message {
     /// Returns a message that is the same for every audience: a quotation, or a text that only the CLI shows.
-    pub fn verbatim(text: impl Into<Cow<'static, str>>) -> Message {
+    pub fn for_all_audiences(text: impl Into<Cow<'static, str>>) -> Message {
         let text = text.into();
         Message([text.clone(), text.clone(), text])
     }

@@ -23,12 +23,12 @@ pub const HEADER: [&str; 15] = [
 ];
 
 /// Returns the state of an order as a lowercase word.
-pub fn order_state(order: &Order) -> String {
+pub fn order_state_name(order: &Order) -> String {
     order.state().as_str_name().trim_start_matches("ORDER_STATE_").to_lowercase()
 }
 
 /// Returns whether a voucher was redeemed, fully or in part, and that was not undone.
-pub fn is_used(voucher: &Voucher) -> bool {
+pub fn is_voucher_used(voucher: &Voucher) -> bool {
     voucher.used_at.is_some() || voucher.spent_won > 0
 }
 
@@ -42,7 +42,7 @@ pub fn to_csv_row(order: &Order) -> [String; 15] {
         escape_for_excel(&order.user_id),
         // The sequence number among the orders of the item.
         order.number.to_string(),
-        order_state(order),
+        order_state_name(order),
         order.units.to_string(),
         order.cancelled_units.to_string(),
         // The name of a section may have spaces.
@@ -52,7 +52,7 @@ pub fn to_csv_row(order: &Order) -> [String; 15] {
         placed_kst.unwrap_or_default().replace('T', " ").replace('Z', ""),
         // The person who issued the order manually and free of charge, if any.
         escape_for_excel(&order.given_by),
-        order.vouchers.iter().filter(|voucher| is_used(voucher)).count().to_string(),
+        order.vouchers.iter().filter(|voucher| is_voucher_used(voucher)).count().to_string(),
         order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),
         escape_for_excel(&order.rejection),
     ]

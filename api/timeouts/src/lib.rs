@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 /// The timeout for opening a connection to a node.
-pub const CONNECT: Duration = Duration::from_secs(1);
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The silence after which a connection to a node is tested with an HTTP/2 ping.
 pub const PING_INTERVAL: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use rcgen::{
 };
 
 use crate::api_key::sha256_hex;
-use crate::certificate::node_name;
+use crate::certificate::node_certificate_name;
 use crate::{Error, Pem};
 
 const YEAR: Duration = Duration::from_secs(31_557_600);
@@ -37,7 +37,10 @@ impl Authority {
     /// Restores a CA from its private key.
     pub fn from_private_key(key: &Pem, now: SystemTime) -> Result<Authority, Error> {
         let parsed = KeyPair::from_pem(key.text());
-        Ok(Authority { key: parsed.map_err(|_| key.error("expected the key that `bosingak setup` wrote"))?, now })
+        Ok(Authority {
+            key: parsed.map_err(|_| key.error_with_origin("expected the key that `bosingak setup` wrote"))?,
+            now,
+        })
     }
 
     /// Returns the CA's own certificate and key.
@@ -48,7 +51,7 @@ impl Authority {
 
     /// Issues a certificate for a node that clients reach at these host names and addresses.
     pub fn issue_node_certificate(&self, node: u64, hosts: &[String]) -> Result<CertificateAndKey, Error> {
-        let name = node_name(node);
+        let name = node_certificate_name(node);
         self.issue(&name, [std::slice::from_ref(&name), hosts].concat(), vec![ServerAuth, ClientAuth])
     }
 

@@ -15,7 +15,7 @@ use webpki::EndEntityCert;
 use crate::{Error, crypto_provider};
 
 /// The suffix of the node names in certificates.
-pub const NODE_DOMAIN: &str = ".bosingak.internal";
+pub const NODE_NAME_SUFFIX: &str = ".bosingak.internal";
 
 /// PEM text and its origin. It does not implement `Debug`, because it may hold a private key.
 #[derive(Clone, PartialEq, Eq)]
@@ -50,7 +50,8 @@ impl Pem {
     pub fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
         match CertificateDer::pem_slice_iter(self.text.as_bytes()).collect::<Result<Vec<_>, _>>() {
             Ok(certificates) if !certificates.is_empty() => Ok(certificates),
-            _ => Err(self.error("expected whole certificates in PEM format (BEGIN CERTIFICATE to END CERTIFICATE)")),
+            _ => Err(self
+                .error_with_origin("expected whole certificates in PEM format (BEGIN CERTIFICATE to END CERTIFICATE)")),
         }
     }
 
@@ -58,7 +59,7 @@ impl Pem {
     pub fn root_store(&self) -> Result<Arc<RootCertStore>, Error> {
         let mut roots = RootCertStore::empty();
         for certificate in self.certificates()? {
-            roots.add(certificate).map_err(|error| self.error(error))?;
+            roots.add(certificate).map_err(|error| self.error_with_origin(error))?;
         }
         Ok(Arc::new(roots))
     }
@@ -67,63 +68,66 @@ impl Pem {
     pub fn pair_with_private_key(&self, key: &Pem) -> Result<Arc<CertifiedKey>, Error> {
         let chain = self.certificates()?;
         let private_key = PrivateKeyDer::from_pem_slice(key.text.as_bytes()).map_err(|_| {
-            key.error("expected a private key in PEM format without a password; `openssl pkey -in FILE` removes one")
+            key.error_with_origin(
+                "expected a private key in PEM format without a password; `openssl pkey -in FILE` removes one",
+            )
         })?;
         CertifiedKey::from_der(chain, private_key, &crypto_provider()).map(Arc::new).map_err(|error| match error {
-            rustls::Error::InconsistentKeys(_) => {
-                self.error(format!("the certificate does not match {}; install both files of one pair", key.origin))
-            }
-            rustls::Error::InvalidCertificate(_) => self.error(error),
-            _ => key.error(error),
+            rustls::Error::InconsistentKeys(_) => self.error_with_origin(format!(
+                "the certificate does not match {}; install both files of one pair",
+                key.origin
+            )),
+            rustls::Error::InvalidCertificate(_) => self.error_with_origin(error),
+            _ => key.error_with_origin(error),
         })
     }
 
     /// Returns the earliest expiry among the certificates, in seconds since 1970.
-    pub fn earliest_expiry_seconds(&self) -> Result<i64, Error> {
+    pub fn earliest_expiry_unix_seconds(&self) -> Result<i64, Error> {
         let earliest_expiry =
-            |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error(error))?));
+            |end: i64, certificate| Ok(end.min(not_after(certificate).map_err(|error| self.error_with_origin(error))?));
         self.certificates()?.iter().try_fold(i64::MAX, earliest_expiry)
     }
 
     /// Checks that the certificate is valid for `node` under `ca`, both as a server and as a client.
-    pub fn verify_node(&self, node: u64, ca: &Pem, now: UnixTime) -> Result<(), Error> {
+    pub fn verify_node_certificate(&self, node: u64, ca: &Pem, now: UnixTime) -> Result<(), Error> {
         let chain = self.certificates()?;
-        let name = node_name(node);
+        let name = node_certificate_name(node);
         let leaf = &chain[0];
         let intermediates = &chain[1..];
         if node_id_of(leaf) != Some(node) {
-            return Err(self.error(format!(
+            return Err(self.error_with_origin(format!(
                 "expected a certificate for {name} and no other node, got one for {:?}; \
                  `bosingak setup` writes it to the folder node-{node}",
                 dns_names(leaf)
             )));
         }
-        let name = ServerName::try_from(name).map_err(|error| self.error(error))?;
+        let name = ServerName::try_from(name).map_err(|error| self.error_with_origin(error))?;
         let server_verifier = WebPkiServerVerifier::builder_with_provider(ca.root_store()?, crypto_provider()).build();
         let client_verifier = WebPkiClientVerifier::builder_with_provider(ca.root_store()?, crypto_provider()).build();
-        let server_verifier = server_verifier.map_err(|error| ca.error(error))?;
-        let client_verifier = client_verifier.map_err(|error| ca.error(error))?;
-        let rejected = |error| self.error(explain_rejection(&error, &ca.origin));
+        let server_verifier = server_verifier.map_err(|error| ca.error_with_origin(error))?;
+        let client_verifier = client_verifier.map_err(|error| ca.error_with_origin(error))?;
+        let rejected = |error| self.error_with_origin(explain_rejection(&error, &ca.origin));
         // `&[]`: there is no OCSP response.
         server_verifier.verify_server_cert(leaf, intermediates, &name, &[], now).map_err(rejected)?;
         client_verifier.verify_client_cert(leaf, intermediates, now).map(drop).map_err(rejected)
     }
 
     /// Returns an error that names this text's origin.
-    pub fn error(&self, reason: impl std::fmt::Display) -> Error {
+    pub fn error_with_origin(&self, reason: impl std::fmt::Display) -> Error {
         Error::new(&self.origin, reason)
     }
 }
 
 /// Returns the name in a node's certificate.
-pub fn node_name(node: u64) -> String {
-    format!("node-{node}{NODE_DOMAIN}")
+pub fn node_certificate_name(node: u64) -> String {
+    format!("node-{node}{NODE_NAME_SUFFIX}")
 }
 
 /// Returns the node that a certificate names, or `None` if it has a wildcard or names several nodes.
 pub fn node_id_of(certificate: &CertificateDer<'_>) -> Option<u64> {
     let names = dns_names(certificate);
-    let mut node_names = names.iter().filter_map(|name| name.strip_suffix(NODE_DOMAIN));
+    let mut node_names = names.iter().filter_map(|name| name.strip_suffix(NODE_NAME_SUFFIX));
     let node = node_names.next()?.strip_prefix("node-")?.parse().ok()?;
     node_names.next().is_none().then_some(node)
 }

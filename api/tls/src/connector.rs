@@ -19,7 +19,7 @@ use crate::{Error, Pem, crypto_provider};
 pub struct Connector {
     inner: TlsConnector,
     /// The source of the trusted CAs, such as a file name, for error messages.
-    ca_origin: Arc<str>,
+    ca_name_for_errors: Arc<str>,
 }
 
 /// The error of a TLS handshake.
@@ -62,7 +62,7 @@ impl Connector {
             None => builder.with_no_client_auth(),
         };
         config.alpn_protocols = vec![b"h2".to_vec()];
-        Ok(Connector { inner: Arc::new(config).into(), ca_origin: ca_origin.into() })
+        Ok(Connector { inner: Arc::new(config).into(), ca_name_for_errors: ca_origin.into() })
     }
 
     /// Performs the handshake. The server must have a certificate for `name`, a host name or an IP address.
@@ -76,7 +76,7 @@ impl Connector {
             match error.get_ref().and_then(|cause| cause.downcast_ref()) {
                 None => HandshakeError::NoTls(error.to_string()),
                 Some(rustls::Error::InvalidMessage(_)) => HandshakeError::NoTls("the answer is plain text".into()),
-                Some(error) => refused(explain_rejection(error, &self.ca_origin)),
+                Some(error) => refused(explain_rejection(error, &self.ca_name_for_errors)),
             }
         })
     }

@@ -29,9 +29,9 @@ pub const API_KEYS_FILE: &str = "keys.toml";
 /// secret URLs of gift recipients.
 pub const GIFT_KEY_FILE: &str = "gift.key";
 /// The id and the role of the first API key.
-pub const OPERATOR: &str = "operator";
+pub const OPERATOR_KEY_ID: &str = "operator";
 /// The TLS options of a node, each with the name of its file in the node's folder.
-pub const TLS_FILES: [(&str, &str); 3] =
+pub const TLS_OPTIONS_AND_FILES: [(&str, &str); 3] =
     [("tls.ca_file", CA_FILE), ("tls.certificate_file", CERTIFICATE_FILE), ("tls.private_key_file", PRIVATE_KEY_FILE)];
 
 /// An open secrets folder. It holds a lock, so another process that opens the folder waits until this is dropped.
@@ -52,7 +52,7 @@ impl SecretsFolder {
         let key = dir.join(CA_KEY_FILE);
         let mut written_files = Vec::new();
         if !key.exists() {
-            if ca.exists() || dir.join(format!("{OPERATOR}.access")).exists() {
+            if ca.exists() || dir.join(format!("{OPERATOR_KEY_ID}.access")).exists() {
                 return Err(Error::new(key.display(), "is missing; put it back to issue certificates"));
             }
             write_atomically(&key, &Authority::generate(now)?.ca_certificate_and_key()?.private_key)?;
@@ -68,7 +68,7 @@ impl SecretsFolder {
         // certificate for node 1, and verify it.
         let now = UnixTime::since_unix_epoch(now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
         Pem::new(key.display().to_string(), &authority.issue_node_certificate(1, &[])?.certificate)
-            .verify_node(1, &ca, now)?;
+            .verify_node_certificate(1, &ca, now)?;
         Ok(SecretsFolder { dir: dir.into(), authority, ca, written_files, _lock: lock })
     }
 
@@ -124,17 +124,17 @@ impl SecretsFolder {
     }
 
     /// Copies the gift key to the nodes that lack it. Generates it if no node has it.
-    pub fn distribute_gift_key(&mut self, nodes: &[u64]) -> Result<(), Error> {
+    pub fn ensure_nodes_have_gift_key(&mut self, nodes: &[u64]) -> Result<(), Error> {
         self.distribute_file(nodes, GIFT_KEY_FILE, |_| Ok(new_secret() + "\n"))
     }
 
     /// Copies the keys file to the nodes that lack it. If no node has it, creates it with an operator key, and writes
     /// that key's access file.
-    pub fn distribute_api_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
+    pub fn ensure_nodes_have_api_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
         self.distribute_file(nodes, API_KEYS_FILE, |folder| {
             // The key's id is also the name of its role.
-            let key = ApiKey::new(OPERATOR, OPERATOR);
-            folder.write_access_file(OPERATOR, Some(key.bearer_token()), addresses)?;
+            let key = ApiKey::new(OPERATOR_KEY_ID, OPERATOR_KEY_ID);
+            folder.write_access_file(OPERATOR_KEY_ID, Some(key.bearer_token()), addresses)?;
             Ok(format!("node_secrets = [\"{}\"]\n\n{}\n", new_secret(), key.keys_file_entry()))
         })
     }
@@ -151,16 +151,17 @@ impl SecretsFolder {
         }
         // Nodes store only the secret's hash. So that an interrupted call can resume with the same secret, a draft of
         // the access file is written first, and is renamed when all nodes have the key's entry.
-        let access = self.access_file_path(&key.id);
-        let draft = self.dir.join(format!("{}.access.part", key.id));
-        let is_finished = !draft.exists() && files.iter().all(|(entry, ..)| entry.is_some());
+        let access_path = self.access_file_path(&key.id);
+        let draft_path = self.dir.join(format!("{}.access.part", key.id));
+        let is_finished = !draft_path.exists() && files.iter().all(|(entry, ..)| entry.is_some());
         let was_started = files.iter().any(|(entry, ..)| entry.is_some());
-        let earlier_access = Access::read(if is_finished { &access } else { &draft }).ok().filter(|_| was_started);
+        let earlier_access =
+            Access::read(if is_finished { &access_path } else { &draft_path }).ok().filter(|_| was_started);
         let secret =
             earlier_access.as_ref().and_then(|access| access.api_key()?.split_once('.')).map(|(_, secret)| secret);
         let key = ApiKey { secret: secret.unwrap_or(&key.secret).to_owned(), ..key.clone() };
 
-        let wanted_entry = find_key_entry(&key.id, &key.keys_file_entry(), &access)?;
+        let wanted_entry = find_key_entry(&key.id, &key.keys_file_entry(), &access_path)?;
         if let Some((_, path, _)) = files.iter().find(|(entry, ..)| entry.is_some() && *entry != wanted_entry) {
             let reason = format!("has a key {:?} already; choose another id, or remove that row first", key.id);
             return Err(Error::new(path.display(), reason));
@@ -175,10 +176,10 @@ impl SecretsFolder {
             find_key_entry(&key.id, &text, &path)?;
             changed_files.push((path, text));
         }
-        write_atomically(&draft, &self.generate_access_text(&key.id, Some(key.bearer_token()), addresses)?)?;
+        write_atomically(&draft_path, &self.generate_access_text(&key.id, Some(key.bearer_token()), addresses)?)?;
         changed_files.into_iter().try_for_each(|(path, text)| self.write_if_changed(path, &text))?;
-        fs::rename(&draft, &access).map_err(file_error(&access))?;
-        self.written_files.push(access);
+        fs::rename(&draft_path, &access_path).map_err(file_error(&access_path))?;
+        self.written_files.push(access_path);
         Ok(())
     }
 

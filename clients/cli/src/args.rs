@@ -149,7 +149,7 @@ impl Command {
             )),
             Command::User(_) => Some(("a login or a user id", "`bosingak user get LOGIN`")),
             Command::Wallet(_) => Some(("`bosingak wallet get USER`", "`bosingak wallet movements USER`")),
-            Command::Voucher(subcommand) if !subcommand.reads_code() => {
+            Command::Voucher(subcommand) if !subcommand.finds_voucher_by_code() => {
                 Some(("`bosingak order list --user ID`", "`bosingak order get SALE ID`"))
             }
             Command::Voucher(_) => Some(("the code as it was printed", "`bosingak voucher get`")),
@@ -188,7 +188,7 @@ pub fn unused_namespace_warning(matches: &ArgMatches) -> Option<String> {
 ///
 /// Returns `None` for commands that do not work in a namespace. Redemption codes, gift URLs and tokens are secret, and
 /// are never included.
-pub fn describe_target(matches: &ArgMatches) -> Option<String> {
+pub fn describe_named_objects(matches: &ArgMatches) -> Option<String> {
     let (command_name, mut leaf) = matches.subcommand()?;
     if matches!(command_name, "cluster" | "namespace" | "clock" | "alert" | "audit") {
         return None;

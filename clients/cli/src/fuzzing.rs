@@ -29,10 +29,10 @@ fn check_time(input: &[u8]) -> bool {
     // The parser for gifts, where the zone is optional, must accept every time that the parser for triggers accepts.
     let is_valid_for_gifts = as_utf8(input).is_some_and(|text| due::parse_timestamp_or_local("--at", text).is_ok());
     assert!(
-        is_valid_for_gifts || as_utf8(input).is_none_or(|text| due::parse_at(text).is_err()),
+        is_valid_for_gifts || as_utf8(input).is_none_or(|text| due::parse_at_option(text).is_err()),
         "what is a time is one for gifts too"
     );
-    let Some(Ok(when)) = as_utf8(input).map(due::parse_at) else { return false };
+    let Some(Ok(when)) = as_utf8(input).map(due::parse_at_option) else { return false };
     match when {
         when::When::At(at) => {
             let shown = timestamp::format(Some(at));

@@ -86,7 +86,7 @@ fn main() -> ExitCode {
 fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap::ArgMatches) -> Failure {
     let invoked = InvokedCommand::new(command, matches);
     let failure = failure.reword_fields(|field| invoked.describe_violation(field));
-    match args::describe_target(matches) {
+    match args::describe_named_objects(matches) {
         // Some messages of the server name the object and its namespace already.
         Some(subject)
             if failure.exit_code() == failure::EXIT_NOT_FOUND && !failure.message().contains(" in namespace ") =>
@@ -100,7 +100,7 @@ fn reword_for_command(failure: Failure, command: &clap::Command, matches: &clap:
 /// Runs a command, and returns its exit code.
 async fn run(args: Args) -> Result<u8, Failure> {
     let mut out = Output::new(args.global.output);
-    timestamp::init_zone_from_env(out.is_json())?;
+    timestamp::init_display_zone_from_env(out.is_json())?;
     match args.command {
         Command::Completion { shell } => {
             let mut script = Vec::new();

@@ -10,7 +10,7 @@ use crate::call::Client;
 use crate::call::settings::Settings;
 use crate::error::Error;
 use crate::retry::Backoff;
-use crate::transport::connection::ApiKey;
+use crate::transport::connection::ApiKeyInterceptor;
 use crate::transport::dial;
 
 /// The settings of a [`Client`].
@@ -125,7 +125,7 @@ impl Builder {
             self = self.endpoints(addresses);
         }
         if let Some(key) = self.api_key_text.take().or_else(|| self.access.api_key().map(str::to_owned)) {
-            self.settings.api_key = ApiKey::new(&key)?;
+            self.settings.api_key = ApiKeyInterceptor::new(&key)?;
         }
         let Builder { mut settings, access, .. } = self;
         if settings.endpoints.is_empty() {

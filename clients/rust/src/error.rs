@@ -375,7 +375,7 @@ fn root_cause(status: &Status) -> String {
 }
 
 /// Returns the error for an item without a response. Its outcome is unknown, as after a timeout.
-pub(crate) fn missing_item_result() -> Error {
+pub(crate) fn unknown_item_outcome_error() -> Error {
     let error = Error::Disconnected {
         endpoint: "the server".to_owned(),
         message: "no result was received for this item".to_owned(),

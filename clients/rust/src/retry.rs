@@ -102,9 +102,9 @@ pub struct Attempts {
     /// The time from the start of the call to its latest failure.
     elapsed: Duration,
     /// Whether the latest attempt followed a leader hint without a delay.
-    followed_hint: bool,
+    followed_leader_hint: bool,
     /// The error of the latest attempt that may have taken effect.
-    unknown_outcome: Option<Error>,
+    unknown_outcome_error: Option<Error>,
     /// The message of the latest node that responded, and reported why the cluster cannot serve the call.
     outage_message: Option<String>,
 }
@@ -118,8 +118,8 @@ impl Attempts {
             is_idempotent: repeatable,
             attempt_count: 0,
             elapsed: Duration::ZERO,
-            followed_hint: false,
-            unknown_outcome: None,
+            followed_leader_hint: false,
+            unknown_outcome_error: None,
             outage_message: None,
         }
     }
@@ -147,7 +147,7 @@ impl Attempts {
             Repeat::Never => false,
             Repeat::NotExecuted => true,
             Repeat::MaybeExecuted => {
-                self.unknown_outcome = Some(error.clone());
+                self.unknown_outcome_error = Some(error.clone());
                 self.is_idempotent
             }
         };
@@ -166,13 +166,13 @@ impl Attempts {
     /// reports, because the error need not be about this call.
     pub fn broken_off(&mut self, error: &Error) {
         let is_unknown = error.repeat() == Repeat::MaybeExecuted;
-        self.unknown_outcome =
+        self.unknown_outcome_error =
             Some(if is_unknown { error.clone() } else { Error::TimedOut { after: self.policy.attempt } });
     }
 
     /// Returns the error of the whole call, given the error of its last attempt.
     pub fn verdict(&self, last: Error) -> Error {
-        match (final_error(self.unknown_outcome.as_ref(), last), &self.outage_message) {
+        match (error_for_all_attempts(self.unknown_outcome_error.as_ref(), last), &self.outage_message) {
             // Add what another node reported. Otherwise a lost partition or a full disk would look like a wrong
             // address.
             (Error::Disconnected { endpoint, message }, Some(outage_message)) => {
@@ -193,11 +193,11 @@ impl Attempts {
         let backoff = self.policy.backoff.delay(self.attempt_count, random);
         if let Some(leader) = error.leader_endpoint() {
             // Avoid a tight loop between two nodes that each name the other as the leader.
-            let after = if self.followed_hint { backoff } else { Duration::ZERO };
-            self.followed_hint = !self.followed_hint;
+            let after = if self.followed_leader_hint { backoff } else { Duration::ZERO };
+            self.followed_leader_hint = !self.followed_leader_hint;
             return (after, Target::Leader(leader.to_owned()));
         }
-        self.followed_hint = false;
+        self.followed_leader_hint = false;
         // The server's delay is a lower bound. Add the backoff, so that clients with the same delay spread out.
         let after = error.retry_after().map_or(backoff, |server_delay| server_delay.saturating_add(backoff));
         let target = match error {
@@ -227,7 +227,7 @@ impl Attempts {
 
 /// Chooses the error of a call with several attempts, from its `last` error and the latest one with an `unknown`
 /// outcome. The result reports "no effect" only if no attempt can have taken effect.
-pub(crate) fn final_error(unknown: Option<&Error>, last: Error) -> Error {
+pub(crate) fn error_for_all_attempts(unknown: Option<&Error>, last: Error) -> Error {
     match unknown {
         Some(unknown) if last.attempt_had_no_effect() => unknown.clone(),
         _ => last,

@@ -18,7 +18,7 @@ const DUPLICATE_SEARCH_MAX: usize = 100;
 
 /// The [`Business`] that applies the commands of the audit log.
 #[derive(Clone, Copy, Debug)]
-pub struct Audit;
+pub struct AuditBusiness;
 
 /// One audited call. `bosingak.admin.v1.AuditEntry` describes the fields in more detail.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -67,8 +67,8 @@ pub struct WriteEntry {
     pub retention_ms: u64,
 }
 
-impl Business for Audit {
-    const NUMBER: u32 = 4;
+impl Business for AuditBusiness {
+    const ID_IN_LOG: u32 = 4;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = WriteEntry;
     type Answer = Entry;

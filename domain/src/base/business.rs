@@ -11,7 +11,7 @@ use crate::base::stored;
 /// A domain module with its own commands, answers and rows. The server has its handlers in a folder of the same name.
 pub trait Business {
     /// The number that identifies the business in the Raft log. It is never reused.
-    const NUMBER: u32;
+    const ID_IN_LOG: u32;
     /// The feature level of the first release that has this business. Older nodes halt on its commands, so none is
     /// proposed before this level is in force.
     const FEATURE_LEVEL: u32;
@@ -34,7 +34,7 @@ pub trait Business {
 
     /// Returns how many triggers a command about many records may schedule, so that its log entry has room for them.
     /// Every command has room for the few triggers of one record.
-    fn extra_trigger_count(command: &Self::Command) -> usize {
+    fn extra_triggers_max(command: &Self::Command) -> usize {
         let _ = command;
         0
     }
@@ -49,13 +49,13 @@ pub struct CommandOutcome<A> {
     /// The log entry that decided the request; 0 for the entry that is being applied.
     pub log_index: u64,
     /// The time of that entry.
-    pub time: u64,
+    pub decided_at_ms: u64,
 }
 
 impl<A> CommandOutcome<A> {
     /// Returns an answer that the current entry decided.
     pub(crate) fn applied(answer: A) -> CommandOutcome<A> {
-        CommandOutcome { answer, replayed: false, log_index: 0, time: 0 }
+        CommandOutcome { answer, replayed: false, log_index: 0, decided_at_ms: 0 }
     }
 
     /// Returns an answer to a request that had nothing left to do.
@@ -69,7 +69,7 @@ impl<A> CommandOutcome<A> {
             answer: convert(self.answer),
             replayed: self.replayed,
             log_index: self.log_index,
-            time: self.time,
+            decided_at_ms: self.decided_at_ms,
         }
     }
 }
@@ -77,7 +77,7 @@ impl<A> CommandOutcome<A> {
 /// The envelope in which the log stores the command of a business.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct BusinessCommand {
-    /// [`Business::NUMBER`].
+    /// [`Business::ID_IN_LOG`].
     #[prost(uint32, tag = "1")]
     pub business: u32,
     /// The encoded [`Business::Command`].
@@ -88,11 +88,11 @@ pub struct BusinessCommand {
 impl BusinessCommand {
     /// Wraps a command of the business `B`.
     pub fn wrap<B: Business>(command: &B::Command) -> BusinessCommand {
-        BusinessCommand { business: B::NUMBER, command: command.encode_to_vec().into() }
+        BusinessCommand { business: B::ID_IN_LOG, command: command.encode_to_vec().into() }
     }
 
     /// Returns the encoded [`Command`](crate::Command) that holds this one.
-    pub(crate) fn to_log_command(&self) -> Vec<u8> {
+    pub(crate) fn encode_as_log_command(&self) -> Vec<u8> {
         // 28 is the field number of the variant of the domain's `Command` that holds a `BusinessCommand`.
         stored::encode_command(28, self)
     }

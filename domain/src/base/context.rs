@@ -97,7 +97,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     /// Cuts a name or note to its stored length. The server's limit `chars_max` counts visible characters, which can
     /// have several code points. From feature level 2, a text within that limit stays whole.
     pub(crate) fn truncate_text(&self, text: String, chars_max: usize) -> String {
-        let code_points_per_char = if self.has_feature_level_2() { text::CODE_POINTS_PER_CHAR } else { 1 };
+        let code_points_per_char = if self.has_feature_level_2() { text::CODE_POINTS_PER_CHAR_MAX } else { 1 };
         text::truncate(text, chars_max * code_points_per_char)
     }
 
@@ -158,7 +158,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Notifies the watchers of a record that does not belong to the command's namespace.
-    pub(crate) fn notify_watchers_in(&mut self, namespace: &str, id: &str) {
+    pub(crate) fn notify_watchers_in_namespace(&mut self, namespace: &str, id: &str) {
         self.cx.notify_watchers(namespace, id);
     }
 
@@ -176,7 +176,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers.
-    pub(crate) fn schedule_in_caller_topic(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
+    pub(crate) fn schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<Receipt, DomainError> {
         match self.cx.schedule(schedule)? {
             Ok(Reply::Scheduled { receipt, .. }) => Ok(receipt),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
@@ -185,10 +185,13 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
     }
 
     /// Replaces a trigger in a caller's topic. Returns `None` if it has fired or ended.
-    pub(crate) fn replace_in_caller_topic(&mut self, schedule: Schedule) -> Result<Option<Receipt>, DomainError> {
+    pub(crate) fn replace_unfired_in_caller_topic(
+        &mut self,
+        schedule: Schedule,
+    ) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace(schedule)? {
-            // `Existed` is also the reply when the trigger was replaced.
-            Ok(Reply::Existed { receipt, .. }) => Ok(Some(receipt)),
+            // `KeptOrReplaced` is also the reply when the trigger was replaced.
+            Ok(Reply::KeptOrReplaced { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
             Err(SchedulerRefusal::NotFound | SchedulerRefusal::AlreadyFired(_) | SchedulerRefusal::AlreadyEnded(_)) => {
                 Ok(None)
@@ -199,7 +202,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Schedules a trigger in a caller's topic, with the limits that apply to callers. Returns false, and changes
     /// nothing, if the trigger is rejected.
-    pub(crate) fn try_schedule_for_caller(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
+    pub(crate) fn try_schedule_with_caller_limits(&mut self, schedule: Schedule) -> Result<bool, DomainError> {
         Ok(self.cx.schedule(schedule)?.is_ok())
     }
 
@@ -249,7 +252,7 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
 
     /// Replaces the stored payload of a trigger and clears its last error. Returns whether that changed anything. Needs
     /// feature level 4.
-    pub(crate) fn redact_trigger(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
+    pub(crate) fn redact_trigger_payload(&mut self, id: &str, payload: Bytes) -> Result<bool, DomainError> {
         self.cx.redact(self.namespace, id, payload)
     }
 
@@ -302,7 +305,8 @@ fn receipt_or_too_late(answer: Result<Reply, SchedulerRefusal>) -> Result<Result
 fn caller_scheduling_error(refusal: &SchedulerRefusal) -> DomainError {
     match refusal {
         SchedulerRefusal::TooManyTopics { max } | SchedulerRefusal::TooManyNamespaces { max } => {
-            Refusal::with_reason("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)]).into()
+            Refusal::from_public_reason("TOO_MANY_TOPICS", refusal.to_string(), [crate::Detail::text("max", max)])
+                .into()
         }
         _ => scheduling_error(refusal),
     }

@@ -37,7 +37,7 @@ pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), D
 }
 
 /// Validates a topic that the seller has chosen. It may be empty.
-pub(crate) fn check_topic(field: &str, topic: &str) -> Result<(), Refusal> {
+pub(crate) fn check_optional_topic(field: &str, topic: &str) -> Result<(), Refusal> {
     if topic.len() > 64 || !topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte)) {
         return Err(Refusal::invalid(field, "1 to 64 characters of [A-Za-z0-9_.-]"));
     }

@@ -61,7 +61,7 @@ impl OriginalLogEntry {
 
     /// Returns the outcome of a duplicate: `answer`, with the log index and time of the original request.
     pub fn replayed_outcome<A>(self, answer: A) -> CommandOutcome<A> {
-        CommandOutcome { answer, replayed: true, log_index: self.log_index, time: self.time }
+        CommandOutcome { answer, replayed: true, log_index: self.log_index, decided_at_ms: self.time }
     }
 }
 
@@ -115,7 +115,12 @@ impl IdempotentRequest {
     }
 
     /// Returns whether any request has used its id.
-    pub fn is_id_known(&self, cx: &Context, subject: &str, inline_list: &[Bytes]) -> Result<bool, DomainError> {
+    pub fn has_any_request_used_id(
+        &self,
+        cx: &Context,
+        subject: &str,
+        inline_list: &[Bytes],
+    ) -> Result<bool, DomainError> {
         let is_listed = inline_list.iter().filter_map(parse_inline_item).any(|(_, id, _)| id == self.id);
         Ok(is_listed || cx.get_raw(&keys::idempotency_record(cx.namespace(), subject, &self.id))?.is_some())
     }
@@ -142,7 +147,7 @@ pub(crate) fn delete_records(cx: &mut Context, subject: &str, max: usize) -> Res
 
 /// Returns the keys of up to `max` idempotency records of a gift or an order.
 fn record_keys(cx: &Context, subject: &str, max: usize) -> Result<Vec<Vec<u8>>, DomainError> {
-    cx.first_keys(keys::first_field_range(keys::IDEMPOTENCY_RECORD, cx.namespace(), subject), max)
+    cx.first_keys(keys::sale_or_subject_range(keys::IDEMPOTENCY_RECORD, cx.namespace(), subject), max)
 }
 
 /// Looks a request up in an inline list, and returns the entry that applied it.

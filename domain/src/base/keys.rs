@@ -71,7 +71,7 @@ pub const WALLET_TOTAL: u8 = 0x9b;
 /// (namespace, sale, order) → the start of the payment: orders whose payment is UNKNOWN.
 pub const ORDER_WITH_UNKNOWN_PAYMENT: u8 = 0x9c;
 /// (namespace, provider, outcome) → counter of payments of orders.
-pub const PAYMENT_OUTCOMES: u8 = 0x9d;
+pub const PAYMENT_OUTCOME_COUNTER: u8 = 0x9d;
 /// (namespace, user) → user, with its sessions.
 pub const USER: u8 = 0x9e;
 /// (namespace, keyed hash of the login) → user id.
@@ -84,19 +84,19 @@ pub const AUDIT: u8 = 0xa1;
 pub const LAST_BACKUP: u8 = 0xa5;
 
 /// (namespace, state) → counter of gifts whose sending ended in this state.
-pub const SEND_OUTCOMES: u8 = 0xa7;
+pub const SEND_OUTCOME_COUNTER: u8 = 0xa7;
 /// (namespace, series) → series.
 pub const SERIES: u8 = 0xa8;
 /// (namespace, reason) → counter of occurrences that did not run.
-pub const SERIES_NOT_RUN: u8 = 0xa9;
+pub const SERIES_NOT_RUN_COUNTER: u8 = 0xa9;
 /// (namespace, calendar) → calendar. Partition 0 owns it, and the others have copies.
 pub const CALENDAR: u8 = 0xc0;
 /// (namespace) → the number of changes of its calendars in this partition.
-pub const CALENDAR_CHANGES: u8 = 0xc1;
+pub const CALENDAR_CHANGE_COUNT: u8 = 0xc1;
 /// (namespace, debounce id) → the state of the newest calls that were merged into one trigger.
 pub const DEBOUNCE: u8 = 0xab;
 /// (namespace, series) → series id: series that keep skipping occurrences because their work does not end.
-pub const SERIES_SKIPPING: u8 = 0xac;
+pub const SERIES_THAT_KEEPS_SKIPPING: u8 = 0xac;
 /// (namespace, subject, request) → a request that has changed a gift or an order.
 pub const IDEMPOTENCY_RECORD: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
@@ -119,7 +119,7 @@ pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 pub const GIFT_OF_DAY: u8 = 0xba;
 /// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. With the byte 1: how far they
 /// have been cleaned of erased people.
-pub const GIFT_BACKFILL: u8 = 0xbb;
+pub const GIFT_BACKFILL_PROGRESS: u8 = 0xbb;
 /// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
 /// feature level 3 on.
 pub const PREPARED_GIFT: u8 = 0xbc;
@@ -185,7 +185,7 @@ pub fn gift(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the prefix of a sender's gifts, which sort newest first.
-pub fn gifts_of_sender_prefix(namespace: &str, sender: &str) -> Vec<u8> {
+pub fn gift_sender_index_prefix(namespace: &str, sender: &str) -> Vec<u8> {
     let mut key = table_prefix(GIFT_OF_SENDER, namespace);
     push_text(&mut key, sender);
     key
@@ -193,14 +193,14 @@ pub fn gifts_of_sender_prefix(namespace: &str, sender: &str) -> Vec<u8> {
 
 /// Returns the key of a gift in its sender's index. `created_generation` is the generation of the command that created
 /// it.
-pub fn gift_of_sender(namespace: &str, sender: &str, created_generation: Generation) -> Vec<u8> {
-    let mut key = gifts_of_sender_prefix(namespace, sender);
+pub fn gift_sender_index(namespace: &str, sender: &str, created_generation: Generation) -> Vec<u8> {
+    let mut key = gift_sender_index_prefix(namespace, sender);
     key.extend_from_slice(&(!created_generation.number()).to_be_bytes());
     key
 }
 
-/// Returns the key of a gift in the index of send times. `day` is a [`Day`](crate::ledger::Day).
-pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
+/// Returns the key of a gift in the index of send times. `day` is a [`KoreanDay`](crate::ledger::KoreanDay).
+pub fn gift_day_index(namespace: &str, day: u32, id: &str) -> Vec<u8> {
     let mut key = one_field_key(GIFT_OF_DAY, namespace, &day.to_be_bytes());
     key.extend_from_slice(id.as_bytes());
     key
@@ -208,13 +208,13 @@ pub fn gift_of_day(namespace: &str, day: u32, id: &str) -> Vec<u8> {
 
 /// Returns the key of a gift in the index of phone numbers. It has four bytes of the number's hash, which other numbers
 /// may share. That keeps numbers out of messages that quote a key, but it is not encryption.
-pub fn gift_of_phone(namespace: &str, phone: &str, id: &str) -> Vec<u8> {
+pub fn gift_phone_index(namespace: &str, phone: &str, id: &str) -> Vec<u8> {
     let mut key = one_field_key(GIFT_OF_PHONE, namespace, &Sha256::digest(phone)[..4]);
     key.extend_from_slice(id.as_bytes());
     key
 }
 
-/// Returns the day or the digest, and the gift, in a key of [`gift_of_day`] or [`gift_of_phone`].
+/// Returns the day or the digest, and the gift, in a key of [`gift_day_index`] or [`gift_phone_index`].
 pub(crate) fn gift_index_fields(key: &[u8]) -> Option<(u32, &str)> {
     let namespace_end = key.iter().position(|byte| *byte == 0)?;
     let (number, id) = key[namespace_end + 1..].split_first_chunk()?;
@@ -233,12 +233,12 @@ pub fn unsettled_gift(version: u64) -> Vec<u8> {
 }
 
 /// Returns the key that maps a link to its gift.
-pub fn gift_of_link(namespace: &str, hash: &[u8]) -> Vec<u8> {
+pub fn gift_link_index(namespace: &str, hash: &[u8]) -> Vec<u8> {
     one_field_key(GIFT_OF_LINK, namespace, hash)
 }
 
 /// Returns the key that maps a code to its gift.
-pub fn gift_of_code(namespace: &str, hash: &[u8]) -> Vec<u8> {
+pub fn gift_code_index(namespace: &str, hash: &[u8]) -> Vec<u8> {
     one_field_key(GIFT_OF_CODE, namespace, hash)
 }
 
@@ -248,26 +248,26 @@ pub fn payment(namespace: &str, id: &str) -> Vec<u8> {
 
 /// Returns the key of a ledger movement.
 pub fn ledger_journal(namespace: &str, time: Timestamp, generation: Generation, number: u32) -> Vec<u8> {
-    let mut key = ledger_journal_from(namespace, time);
+    let mut key = ledger_movements_start(namespace, time);
     key.extend_from_slice(&generation.number().to_be_bytes());
     key.extend_from_slice(&number.to_be_bytes());
     key
 }
 
 /// Returns the lowest key of the movements at or after this time.
-pub fn ledger_journal_from(namespace: &str, time: Timestamp) -> Vec<u8> {
+pub fn ledger_movements_start(namespace: &str, time: Timestamp) -> Vec<u8> {
     one_field_key(LEDGER_JOURNAL, namespace, &time.as_millis().to_be_bytes())
 }
 
 /// Returns the key of an account's net change on a ledger day.
 pub fn ledger_day(namespace: &str, day: u32, account: u8) -> Vec<u8> {
-    let mut key = ledger_day_from(namespace, day);
+    let mut key = ledger_day_totals_start(namespace, day);
     key.push(account);
     key
 }
 
 /// Returns the lowest key of a ledger day.
-pub fn ledger_day_from(namespace: &str, day: u32) -> Vec<u8> {
+pub fn ledger_day_totals_start(namespace: &str, day: u32) -> Vec<u8> {
     one_field_key(LEDGER_DAY, namespace, &day.to_be_bytes())
 }
 
@@ -316,7 +316,7 @@ fn two_field_key(tag: u8, namespace: &str, first_field: &str, second_field: &str
 }
 
 /// Returns the half-open range of the keys in a table with this first field: a sale, or a subject.
-pub fn first_field_range(tag: u8, namespace: &str, first_field: &str) -> (Vec<u8>, Vec<u8>) {
+pub fn sale_or_subject_range(tag: u8, namespace: &str, first_field: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(two_field_key(tag, namespace, first_field, ""))
 }
 
@@ -362,7 +362,7 @@ pub fn order_needing_review(namespace: &str, sale: &str, id: &str) -> Vec<u8> {
 
 /// Returns the first two texts after the namespace in a key, such as the sale and the order in one of
 /// [`order_needing_review`]. A missing text is empty.
-pub fn text_fields(key: &[u8]) -> (String, String) {
+pub fn two_texts_after_namespace(key: &[u8]) -> (String, String) {
     let mut parts = key.get(1..).unwrap_or_default().split(|byte| *byte == 0).skip(1);
     // Neither text contains an escaped byte.
     let mut next_field = || String::from_utf8_lossy(parts.next().unwrap_or_default()).into_owned();
@@ -457,13 +457,13 @@ pub fn order_with_unknown_payment(namespace: &str, sale: &str, id: &str) -> Vec<
 }
 
 /// Returns the key of the counter of gifts whose sending ended in this state.
-pub fn send_outcomes(namespace: &str, state: &str) -> Vec<u8> {
-    one_field_key(SEND_OUTCOMES, namespace, state.as_bytes())
+pub fn send_outcome_counter(namespace: &str, state: &str) -> Vec<u8> {
+    one_field_key(SEND_OUTCOME_COUNTER, namespace, state.as_bytes())
 }
 
 /// Returns the key of the counter of order payments with this outcome.
-pub fn payment_outcomes(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
-    two_field_key(PAYMENT_OUTCOMES, namespace, provider, outcome)
+pub fn payment_outcome_counter(namespace: &str, provider: &str, outcome: &str) -> Vec<u8> {
+    two_field_key(PAYMENT_OUTCOME_COUNTER, namespace, provider, outcome)
 }
 
 pub fn series(namespace: &str, id: &str) -> Vec<u8> {
@@ -471,13 +471,13 @@ pub fn series(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the key that marks a series that keeps skipping occurrences.
-pub fn series_skipping(namespace: &str, id: &str) -> Vec<u8> {
-    one_field_key(SERIES_SKIPPING, namespace, id.as_bytes())
+pub fn series_that_keeps_skipping(namespace: &str, id: &str) -> Vec<u8> {
+    one_field_key(SERIES_THAT_KEEPS_SKIPPING, namespace, id.as_bytes())
 }
 
 /// Returns the key of the counter of occurrences that did not run for this reason.
-pub fn series_not_run(namespace: &str, reason: &str) -> Vec<u8> {
-    one_field_key(SERIES_NOT_RUN, namespace, reason.as_bytes())
+pub fn series_not_run_counter(namespace: &str, reason: &str) -> Vec<u8> {
+    one_field_key(SERIES_NOT_RUN_COUNTER, namespace, reason.as_bytes())
 }
 
 pub fn calendar(namespace: &str, id: &str) -> Vec<u8> {
@@ -485,8 +485,8 @@ pub fn calendar(namespace: &str, id: &str) -> Vec<u8> {
 }
 
 /// Returns the key of the number of changes of a namespace's calendars.
-pub fn calendar_changes(namespace: &str) -> Vec<u8> {
-    table_prefix(CALENDAR_CHANGES, namespace)
+pub fn calendar_change_count(namespace: &str) -> Vec<u8> {
+    table_prefix(CALENDAR_CHANGE_COUNT, namespace)
 }
 
 pub fn user(namespace: &str, id: &str) -> Vec<u8> {
@@ -565,17 +565,17 @@ mod tests {
         let at = Timestamp::from_millis;
         let made = |index| Generation::new(index, 0);
         let sorted = [
-            gift_of_sender("a", "kim", made(9)),
-            gift_of_sender("a", "kim", made(2)),
-            gift_of_sender("a", "kimchi", made(3)),
-            gift_of_sender("b", "kim", made(1)),
+            gift_sender_index("a", "kim", made(9)),
+            gift_sender_index("a", "kim", made(2)),
+            gift_sender_index("a", "kimchi", made(3)),
+            gift_sender_index("b", "kim", made(1)),
         ];
         assert!(sorted.is_sorted());
         let sorted = [
             ledger_journal("a", at(5), made(1), 1),
             ledger_journal("a", at(5), made(1), 2),
             ledger_journal("a", at(5), made(2), 0),
-            ledger_journal_from("a", at(6)),
+            ledger_movements_start("a", at(6)),
             ledger_journal("a", at(256), made(1), 0),
         ];
         assert!(sorted.is_sorted());
@@ -599,8 +599,8 @@ mod tests {
         assert!(!(from.clone()..to.clone()).contains(&terminal("shop", "a.b", "t-1")));
         assert!(!(from..to).contains(&terminal("shop-2", "a", "t-1")));
         // A zero byte must not terminate a namespace, because the hash after it can hold any bytes.
-        assert_ne!(gift_of_link("a\0b", b"12345678"), gift_of_link("a", b"b\x0012345678"));
-        assert_ne!(gift_of_link("a\x01b", b"12345678"), gift_of_link("a\0b", b"12345678"));
+        assert_ne!(gift_link_index("a\0b", b"12345678"), gift_link_index("a", b"b\x0012345678"));
+        assert_ne!(gift_link_index("a\x01b", b"12345678"), gift_link_index("a\0b", b"12345678"));
     }
 
     #[test]

@@ -195,7 +195,7 @@ impl Refusal {
     }
 
     /// Rejects with a public reason, a message for people and details for programs.
-    pub fn with_reason(
+    pub fn from_public_reason(
         reason_name: &str,
         text: impl Into<String>,
         details: impl IntoIterator<Item = Detail>,
@@ -214,7 +214,7 @@ impl Refusal {
     }
 
     /// Returns the names of the current and the target state.
-    pub fn state_names(&self) -> (&str, &str) {
+    pub fn current_and_target_state_names(&self) -> (&str, &str) {
         let name = |number| State::try_from(number).map_or("UNKNOWN", |state| state.name());
         if self.payment_state.is_empty() {
             (name(self.state), name(self.target_state))
@@ -226,7 +226,7 @@ impl Refusal {
 
 impl std::fmt::Display for Refusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (state, wanted) = self.state_names();
+        let (state, wanted) = self.current_and_target_state_names();
         match self.reason() {
             Reason::Invalid => write!(f, "{}: expected {}", self.field, self.expected),
             Reason::NotFound => write!(f, "{} not found", self.field),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 /// A secret: a hash to look it up by, and its encrypted text. Neither reveals it without the cluster's key.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
-pub struct Secret {
+pub struct HashedAndEncryptedSecret {
     /// Keyed hash of the text.
     #[prost(bytes = "bytes", tag = "1")]
     pub hash: Bytes,

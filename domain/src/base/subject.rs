@@ -7,16 +7,16 @@
 const SEPARATOR: char = '=';
 
 /// Returns the subject of an order.
-pub fn of_order(sale: &str, order: &str) -> String {
+pub fn id_of_order(sale: &str, order: &str) -> String {
     format!("{sale}{SEPARATOR}{order}")
 }
 
 /// Returns the subject of a sale, for triggers that belong to none of its orders.
 pub fn of_sale(sale: &str) -> String {
-    of_order(sale, "")
+    id_of_order(sale, "")
 }
 
 /// Returns the sale and the order of a subject, or `None` for a gift, whose subject is its id.
-pub fn parse_order(subject: &str) -> Option<(&str, &str)> {
+pub fn parse_sale_and_order(subject: &str) -> Option<(&str, &str)> {
     subject.split_once(SEPARATOR)
 }

@@ -33,7 +33,7 @@ pub const GIFT_SEND_CHECK_TOPIC: &str = "gift.find";
 /// The kind of record that a trigger belongs to, as its id shows. Clients cannot create these ids. The part in braces
 /// puts the trigger into the partition of that record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum TriggerOwner {
+pub enum OwningRecordKind {
     /// `bosingak.gift.{GIFT}.PURPOSE.NUMBER`.
     Gift,
     /// `bosingak.shop.{SHOP}.PURPOSE.NUMBER`: the alert about a locked terminal.
@@ -44,22 +44,22 @@ pub enum TriggerOwner {
     Sale,
 }
 
-impl TriggerOwner {
-    pub const ALL: [TriggerOwner; 4] =
-        [TriggerOwner::Gift, TriggerOwner::Shop, TriggerOwner::Order, TriggerOwner::Sale];
+impl OwningRecordKind {
+    pub const ALL: [OwningRecordKind; 4] =
+        [OwningRecordKind::Gift, OwningRecordKind::Shop, OwningRecordKind::Order, OwningRecordKind::Sale];
 
     /// Returns the owner of a trigger, or `None` for a trigger of a client or of the server itself.
-    pub fn from_trigger_id(id: &str) -> Option<TriggerOwner> {
-        TriggerOwner::ALL.into_iter().find(|owner| id.starts_with(owner.prefix()))
+    pub fn from_trigger_id(id: &str) -> Option<OwningRecordKind> {
+        OwningRecordKind::ALL.into_iter().find(|owner| id.starts_with(owner.prefix()))
     }
 
     /// Returns the prefix of its trigger ids.
     fn prefix(self) -> &'static str {
         match self {
-            TriggerOwner::Gift => "bosingak.gift.{",
-            TriggerOwner::Shop => "bosingak.shop.{",
-            TriggerOwner::Order => "bosingak.order.{",
-            TriggerOwner::Sale => "bosingak.sale.{",
+            OwningRecordKind::Gift => "bosingak.gift.{",
+            OwningRecordKind::Shop => "bosingak.shop.{",
+            OwningRecordKind::Order => "bosingak.order.{",
+            OwningRecordKind::Sale => "bosingak.sale.{",
         }
     }
 }
@@ -150,31 +150,31 @@ pub struct ParsedTriggerId {
 /// Returns the id of a trigger for a [`subject`].
 pub fn id(subject: &str, purpose: Purpose, number: u64) -> String {
     let purpose = purpose.name();
-    match subject::parse_order(subject) {
+    match subject::parse_sale_and_order(subject) {
         // The subject of a sale is that of an order with an empty order id.
-        Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", TriggerOwner::Sale.prefix()),
-        Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", TriggerOwner::Order.prefix()),
-        None => format!("{}{subject}}}.{purpose}.{number}", TriggerOwner::Gift.prefix()),
+        Some((sale, "")) => format!("{}{sale}}}.{purpose}.{number}", OwningRecordKind::Sale.prefix()),
+        Some((sale, order)) => format!("{}{sale}}}.{order}.{purpose}.{number}", OwningRecordKind::Order.prefix()),
+        None => format!("{}{subject}}}.{purpose}.{number}", OwningRecordKind::Gift.prefix()),
     }
 }
 
 /// Returns the id of a trigger that alerts operators about a shop. The braces put it into the shop's partition.
 pub fn shop_alert_id(shop: &str, number: u64) -> String {
-    format!("{}{shop}}}.notify.{number}", TriggerOwner::Shop.prefix())
+    format!("{}{shop}}}.notify.{number}", OwningRecordKind::Shop.prefix())
 }
 
 /// Parses an id that [`id`] returned. Returns `None` for any other id.
 pub fn parse_id(id: &str) -> Option<ParsedTriggerId> {
-    let owner = TriggerOwner::from_trigger_id(id)?;
+    let owner = OwningRecordKind::from_trigger_id(id)?;
     let (tag, rest) = id.strip_prefix(owner.prefix())?.split_once("}.")?;
     let (subject, rest) = match owner {
-        TriggerOwner::Gift => (tag.to_owned(), rest),
-        TriggerOwner::Order => {
+        OwningRecordKind::Gift => (tag.to_owned(), rest),
+        OwningRecordKind::Order => {
             let (order, rest) = rest.split_once('.')?;
-            (subject::of_order(tag, order), rest)
+            (subject::id_of_order(tag, order), rest)
         }
-        TriggerOwner::Sale => (subject::of_sale(tag), rest),
-        TriggerOwner::Shop => return None,
+        OwningRecordKind::Sale => (subject::of_sale(tag), rest),
+        OwningRecordKind::Shop => return None,
     };
     let (name, number) = rest.split_once('.')?;
     let purpose = Purpose::ALL.into_iter().find(|purpose| purpose.name() == name)?;
@@ -183,7 +183,7 @@ pub fn parse_id(id: &str) -> Option<ParsedTriggerId> {
 
 /// Checks that an operator may requeue the dead letter of a business. The error is advice for the operator: the gift or
 /// order has changed since, so a requeue could move money or send twice.
-pub fn check_requeue(id: &str) -> Result<(), &'static str> {
+pub fn check_dead_letter_requeue(id: &str) -> Result<(), &'static str> {
     match parse_id(id).map(|parsed_id| parsed_id.purpose) {
         Some(Purpose::ConfirmPayment | Purpose::QueryPayment) => {
             Err("see `payment get`, and use `payment resolve` if it stays UNKNOWN")
@@ -196,7 +196,7 @@ pub fn check_requeue(id: &str) -> Result<(), &'static str> {
 
 /// Checks that an operator may drop the dead letter of a business. The error is advice for the operator: nothing else
 /// would do the trigger's work.
-pub fn check_drop(id: &str) -> Result<(), &'static str> {
+pub fn check_dead_letter_drop(id: &str) -> Result<(), &'static str> {
     match parse_id(id).map(|parsed_id| parsed_id.purpose) {
         Some(Purpose::Remind | Purpose::Expire | Purpose::EndPlaceInLine) => {
             Err("requeue it, or its gift or place never ends")
@@ -251,7 +251,7 @@ pub(crate) fn to_command(cx: &Context, plan: TriggerPlan<'_>) -> Schedule {
 /// Returns the labels by which operators find the triggers of a subject.
 fn labels(subject: &str) -> Vec<Label> {
     let label = |key: &str, value: &str| Label { key: key.to_owned(), value: value.to_owned() };
-    match subject::parse_order(subject) {
+    match subject::parse_sale_and_order(subject) {
         Some((sale, "")) => vec![label("sale", sale)],
         Some((sale, order)) => vec![label("order", order), label("sale", sale)],
         None => vec![label("gift", subject)],
@@ -259,7 +259,7 @@ fn labels(subject: &str) -> Vec<Label> {
 }
 
 /// Schedules a command, encoded with [`stored::encode_command`](crate::stored), to be applied at `due`.
-pub(crate) fn schedule_internal_command(
+pub(crate) fn schedule_command_to_apply(
     cx: &mut Context,
     subject: &str,
     purpose: Purpose,
@@ -270,7 +270,7 @@ pub(crate) fn schedule_internal_command(
     let retry = retry_policy(100, 1_000, 60_000);
     // The timers of orders and sales free units and places for which other users wait. They get a high priority, so
     // that the many gifts that expire at midnight do not delay them.
-    let class = if subject::parse_order(subject).is_some() { Class::High } else { Class::Normal };
+    let class = if subject::parse_sale_and_order(subject).is_some() { Class::High } else { Class::Normal };
     schedule(cx, TriggerPlan { subject, purpose, topic: INTERNAL_TOPIC, due, local_time: None, payload, class, retry })
 }
 
@@ -283,7 +283,7 @@ pub(crate) fn cancel_if_possible(cx: &mut Context, id: &str) -> Result<(), Domai
 }
 
 /// Cancels the trigger whose id a record stores in `id_field`, if that is still possible, and clears the field.
-pub(crate) fn cancel_and_clear(cx: &mut Context, id_field: &mut String) -> Result<(), DomainError> {
+pub(crate) fn cancel_and_clear_id(cx: &mut Context, id_field: &mut String) -> Result<(), DomainError> {
     let id = std::mem::take(id_field);
     cancel_if_possible(cx, &id)
 }
@@ -313,17 +313,20 @@ mod tests {
             let id = id(subject, purpose, u64::MAX);
             assert_eq!(parse_id(&id), Some(named), "{id}");
         }
-        let order = subject::of_order(&"s".repeat(24), &"o".repeat(36));
+        let order = subject::id_of_order(&"s".repeat(24), &"o".repeat(36));
         let longest = [&"g".repeat(64), &order].map(|subject| id(subject, Purpose::Refund, u64::MAX));
         for longest in longest.into_iter().chain([shop_alert_id(&"s".repeat(64), u64::MAX)]) {
             assert!(longest.len() <= 128, "{} bytes", longest.len());
         }
         assert_eq!(
-            (parse_id(&shop_alert_id("s", 7)), TriggerOwner::from_trigger_id(&shop_alert_id("s", 7))),
-            (None, Some(TriggerOwner::Shop))
+            (parse_id(&shop_alert_id("s", 7)), OwningRecordKind::from_trigger_id(&shop_alert_id("s", 7))),
+            (None, Some(OwningRecordKind::Shop))
         );
-        assert_eq!(TriggerOwner::from_trigger_id(&id("g-1", Purpose::Send, 7)), Some(TriggerOwner::Gift));
-        assert_eq!(TriggerOwner::from_trigger_id(&id("s=o", Purpose::EndOrderHold, 7)), Some(TriggerOwner::Order));
+        assert_eq!(OwningRecordKind::from_trigger_id(&id("g-1", Purpose::Send, 7)), Some(OwningRecordKind::Gift));
+        assert_eq!(
+            OwningRecordKind::from_trigger_id(&id("s=o", Purpose::EndOrderHold, 7)),
+            Some(OwningRecordKind::Order)
+        );
         for other in ["", "g-1", "bosingak.gift.{g-1}", "bosingak.gift.{g-1}.send", "bosingak.gift.{g-1}.sent.1"] {
             assert_eq!(parse_id(other), None, "{other}");
         }

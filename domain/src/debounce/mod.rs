@@ -22,13 +22,13 @@
 mod record;
 mod timer;
 
-pub use record::{Command, DebounceCall, DebounceRow, Kind, RememberedCall, Round};
+pub use record::{Command, CommandKind, DebounceCall, DebounceRow, RememberedCall, Round};
 
 use scheduler::command::{Schedule, When};
 use scheduler::domain::DomainError;
 use scheduler::read;
 use scheduler::record::StoredReceipt;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
@@ -54,18 +54,18 @@ const REQUEST_IDS_MAX: usize = 32;
 
 /// The business of debounced calls.
 #[derive(Clone, Copy, Debug)]
-pub struct Debounces;
+pub struct DebounceBusiness;
 
-impl Business for Debounces {
-    const NUMBER: u32 = 7;
+impl Business for DebounceBusiness {
+    const ID_IN_LOG: u32 = 7;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Round;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Round>, DomainError> {
         match command.kind {
-            Some(Kind::Call(call)) => apply_call(cx, &command.id, *call),
-            Some(Kind::TimerFired(())) => {
+            Some(CommandKind::Call(call)) => apply_call(cx, &command.id, *call),
+            Some(CommandKind::TimerFired(())) => {
                 timer::handle_fired(cx, &command.id).map(|()| CommandOutcome::applied(Round::default()))
             }
             None => Err(DomainError::Halt("a debounce command of a kind this build does not know".to_owned())),
@@ -96,8 +96,9 @@ pub fn count_new_triggers(
     if row.recent_calls.iter().any(|remembered| remembered.request_id == call.request_id) {
         return Ok(0);
     }
-    let trigger = read::get(rows, namespace, &trigger_id(id, row.round.number))?;
-    let starts_round = row.round.is_over(now) || trigger.is_none_or(|trigger| trigger.state != Outcome::Scheduled);
+    let trigger = read::get_trigger(rows, namespace, &trigger_id(id, row.round.number))?;
+    let starts_round =
+        row.round.is_over(now) || trigger.is_none_or(|trigger| trigger.state != TriggerStatus::Scheduled);
     Ok(starts_round.into())
 }
 
@@ -128,7 +129,7 @@ fn check_call(cx: &Context, id: &str, call: &DebounceCall) -> Result<(), Refusal
     // The id becomes the `{tag}` in the ids of its triggers, so it must be a valid tag.
     match cx.has_feature_level_3() {
         true => require(tag_id::is_valid(id), "id", tag_id::EXPECTED_FORMAT)?,
-        false => require(tag_id::is_valid_before_level_3(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
+        false => require(tag_id::is_valid_at_every_level(id), "id", "1..64 characters of [A-Za-z0-9._-]")?,
     }
     require((QUIET_MS_MIN..=QUIET_MS_MAX).contains(&call.quiet_ms), "quiet", "100 ms..1 h")?;
     require((call.quiet_ms..=WAIT_MS_MAX).contains(&call.max_wait_ms), "max_wait", "quiet..24 h")?;
@@ -155,7 +156,7 @@ fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) ->
     }
     let mut joined_round = Round { calls: round.calls.saturating_add(1), ..round.clone() };
     let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
-    let Some(receipt) = cx.replace_in_caller_topic(schedule)? else { return Ok(None) };
+    let Some(receipt) = cx.replace_unfired_in_caller_topic(schedule)? else { return Ok(None) };
     drop_dead_letter_of(cx, id, round.awaited_round)?;
     Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined_round }))
 }
@@ -176,7 +177,7 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
         ..Round::default()
     };
     let schedule = plan_trigger(cx, id, call, &mut round)?;
-    let receipt = cx.schedule_in_caller_topic(schedule)?;
+    let receipt = cx.schedule_with_caller_limits(schedule)?;
     drop_dead_letter_of(cx, id, awaited_round)?;
     Ok(Round { receipt: StoredReceipt::from(&receipt), ..round })
 }
@@ -185,7 +186,7 @@ fn start_round(cx: &mut Context, id: &str, call: &DebounceCall, last_round: &Rou
 fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) -> Result<Schedule, DomainError> {
     let now = cx.now().as_millis();
     let mut due = round.deadline.min(now + call.quiet_ms);
-    if is_round_pending(cx, id, round.awaited_round)? {
+    if may_round_still_run(cx, id, round.awaited_round)? {
         round.due_when_unparked = due;
         due = now + PARKED_DELAY_MS;
     } else {
@@ -201,7 +202,7 @@ fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) 
 }
 
 /// Returns whether the trigger of a round may still run. 0 is no round.
-fn is_round_pending(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
+fn may_round_still_run(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
     Ok(round_number != 0 && cx.has_trigger_ended_or_is_dead(&trigger_id(id, round_number))? == Some(false))
 }
 

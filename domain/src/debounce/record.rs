@@ -13,13 +13,13 @@ pub struct Command {
     #[prost(string, tag = "1")]
     pub id: String,
     /// `None` after decoding means a kind this build does not know.
-    #[prost(oneof = "Kind", tags = "2, 3")]
-    pub kind: Option<Kind>,
+    #[prost(oneof = "CommandKind", tags = "2, 3")]
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     /// A call from a client.
     #[prost(message, boxed, tag = "2")]
     Call(Box<DebounceCall>),

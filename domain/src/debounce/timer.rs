@@ -10,7 +10,9 @@ use scheduler::domain::DomainError;
 use scheduler::lane::Class;
 use scheduler::record::StoredReceipt;
 
-use super::{Command, DebounceRow, Debounces, Kind, Round, drop_dead_letter_of, is_round_pending, trigger_id};
+use super::{
+    Command, CommandKind, DebounceBusiness, DebounceRow, Round, drop_dead_letter_of, may_round_still_run, trigger_id,
+};
 use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::{keys, triggers};
@@ -48,16 +50,16 @@ pub(super) fn handle_fired(cx: &mut Context, id: &str) -> Result<(), DomainError
 fn must_keep_row(cx: &Context, id: &str, round: &Round) -> Result<bool, DomainError> {
     Ok(cx.has_feature_level_3()
         && (round.awaited_round != 0
-            || is_round_pending(cx, id, round.number)?
+            || may_round_still_run(cx, id, round.number)?
             || cx.is_dead_letter(&trigger_id(id, round.number))?))
 }
 
 /// Gives a parked trigger its real due time, if the previous one has ended.
 fn unpark(cx: &mut Context, id: &str, round: &mut Round) -> Result<(), DomainError> {
-    if round.awaited_round == 0 || is_round_pending(cx, id, round.awaited_round)? {
+    if round.awaited_round == 0 || may_round_still_run(cx, id, round.awaited_round)? {
         return Ok(());
     }
-    if is_round_pending(cx, id, round.number)? {
+    if may_round_still_run(cx, id, round.number)? {
         let move_result = cx.reschedule_trigger(Reschedule {
             namespace: cx.namespace().to_owned(),
             id: trigger_id(id, round.number),
@@ -92,13 +94,16 @@ fn next_check_at(cx: &Context, round: &Round) -> u64 {
 
 fn schedule(cx: &mut Context, id: &str, row: &mut DebounceRow) -> Result<(), DomainError> {
     row.timer_due = next_check_at(cx, &row.round);
-    let command = BusinessCommand::wrap::<Debounces>(&Command { id: id.to_owned(), kind: Some(Kind::TimerFired(())) });
+    let command = BusinessCommand::wrap::<DebounceBusiness>(&Command {
+        id: id.to_owned(),
+        kind: Some(CommandKind::TimerFired(())),
+    });
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
         id: format!("bosingak.debounce-timer.{{{id}}}.{}", cx.generation().number()),
         topic: triggers::INTERNAL_TOPIC.to_owned(),
         when: Some(When::At(row.timer_due)),
-        payload: command.to_log_command().into(),
+        payload: command.encode_as_log_command().into(),
         priority: Class::Normal as u32,
         // 100 attempts, with a backoff from 1 s to 60 s.
         retry: Some(triggers::retry_policy(100, 1_000, 60_000)),

@@ -27,7 +27,7 @@ pub fn is_email(text: &str) -> bool {
 ///
 /// Korean mobile numbers that begin with 010 have exactly eight more digits, so a missing or doubled digit is detected.
 /// No Korean number has a 0 after the country code.
-pub fn is_phone(text: &str) -> bool {
+pub fn is_e164_phone(text: &str) -> bool {
     let Some(digits) = text.strip_prefix('+') else { return false };
     let is_e164 =
         (8..=15).contains(&digits.len()) && !digits.starts_with('0') && digits.bytes().all(|b| b.is_ascii_digit());
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn numbers_that_are_mistyped_are_none() {
         for good in ["+821012345678", "+8223123456", "+82111234567", "+12125550100"] {
-            assert!(is_phone(good), "{good}");
+            assert!(is_e164_phone(good), "{good}");
         }
         for bad in [
             "",
@@ -92,7 +92,7 @@ mod tests {
             "+82000000",
             "+1234567890123456",
         ] {
-            assert!(!is_phone(bad), "{bad}");
+            assert!(!is_e164_phone(bad), "{bad}");
         }
         assert!(is_push_token("dQw4:APA91b-_x") && !is_push_token("a b") && !is_push_token(""));
     }

@@ -8,9 +8,9 @@ use scheduler::command::LocalTime;
 use crate::notification::Channel;
 use crate::payment::PaymentAuthorization;
 use crate::product::Product;
-use crate::redemption::ShopKey;
+use crate::redemption::ShopApiKey;
 
-use super::{Gift, GiftSecrets, Party, Secret, SendAttempt};
+use super::{Gift, GiftSecrets, HashedAndEncryptedSecret, Party, SendAttempt};
 
 /// Reserves a gift; its payment begins at once.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -289,7 +289,7 @@ pub struct Redeem {
     pub terminal: String,
     /// Present if the caller's API key is that of a shop. Used from feature level 5 on.
     #[prost(message, optional, tag = "5")]
-    pub shop_key: Option<ShopKey>,
+    pub shop_key: Option<ShopApiKey>,
 }
 
 /// Reminds the recipient that the gift will expire.
@@ -329,9 +329,10 @@ pub struct SendWork {
 
 impl GiftSecrets {
     /// Returns the link and the code if both are present and have valid lengths.
-    pub(crate) fn link_and_code(&self) -> Option<(&Secret, &Secret)> {
-        let is_valid =
-            |secret: &&Secret| (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.ciphertext.len());
+    pub(crate) fn link_and_code_if_valid(&self) -> Option<(&HashedAndEncryptedSecret, &HashedAndEncryptedSecret)> {
+        let is_valid = |secret: &&HashedAndEncryptedSecret| {
+            (8..=64).contains(&secret.hash.len()) && (1..=512).contains(&secret.ciphertext.len())
+        };
         Some((self.link.as_ref().filter(is_valid)?, self.code.as_ref().filter(is_valid)?))
     }
 }

@@ -28,7 +28,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
         // The number in the trigger's id identifies the notification. A notification changes the gift only if it was to
         // deliver the gift's secret URL.
         return match notification::record_dead_letter(cx, &trigger.subject, trigger.number)? {
-            Some(notification) if notification.news().delivers_gift() => {
+            Some(notification) if notification.news().is_first_link_delivery() => {
                 undelivered::handle_dead_letter(cx, &trigger.subject, &notification)
             }
             _ => Ok(()),
@@ -39,7 +39,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
     let gift_waits_for_trigger = match trigger.purpose {
         Purpose::CheckSend => gift.state() == State::SendUnknown,
         Purpose::Remind | Purpose::Expire => {
-            gift.state().is_held_by_recipient() && gift.lifetime_timer_id == trigger_id
+            gift.state().is_held_by_recipient() && gift.reminder_or_expiry_trigger_id == trigger_id
         }
         _ => false,
     };

@@ -13,7 +13,10 @@ use crate::ledger::Account;
 use crate::notification::NotificationKind;
 
 use super::sending::undelivered;
-use super::{Expire, Gift, Remind, State, add_event, change_state, end_review, find, notify, save, start_refund};
+use super::{
+    Expire, Gift, Remind, State, add_history_event, change_state, end_review_unless_link_lost, find, notify, save,
+    start_refund,
+};
 
 /// Reminds the recipient, unless the gift has been used.
 pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcome<Gift>, DomainError> {
@@ -26,12 +29,12 @@ pub(crate) fn remind(cx: &mut Context, command: &Remind) -> Result<CommandOutcom
     if due.is_none_or(|due| due > cx.now().as_millis()) {
         return reschedule_timer(cx, gift);
     }
-    if gift.is_valid_at(cx.now()) {
-        let description = match notify::send(cx, &gift, NotificationKind::ExpiresSoon)? {
+    if gift.expires_after(cx.now()) {
+        let description = match notify::schedule(cx, &gift, NotificationKind::ExpiresSoon)? {
             true => "a reminder goes to the recipient",
             false => "nobody is reminded: no channel reaches the recipient",
         };
-        add_event(cx, &mut gift, description);
+        add_history_event(cx, &mut gift, description);
     }
     // End a manual review, such as one for a dead-lettered reminder, unless it is about an undelivered link.
     undelivered::clear_other_review_reasons(cx, &mut gift)?;
@@ -47,12 +50,12 @@ pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcom
         // `replayed` also stands for a command that has nothing left to do.
         return Ok(CommandOutcome::replayed(gift));
     }
-    if gift.is_valid_at(cx.now()) {
+    if gift.expires_after(cx.now()) {
         return reschedule_timer(cx, gift);
     }
     change_state(cx, &mut gift, State::Expired, "not used in time")?;
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    end_review(cx, &mut gift)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
     // `Delivered` is the ledger account that has the money of sent gifts.
     start_refund(cx, &gift, Account::Delivered, "the gift was not used in time")?;
     save(cx, &mut gift)?;

@@ -15,8 +15,8 @@ use super::lists::time_index;
 use super::personal_data::redaction;
 use super::sending::{redirect, undelivered};
 use super::{
-    Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_event, change_state, check_expected_version, find, save,
-    start_refund, validate,
+    Cancel, EDIT_CUTOFF_BEFORE_SEND, Edit, Gift, State, add_history_event, change_state, check_expected_version, find,
+    save, start_refund, validate,
 };
 
 const SELLER_CANCELLED_DURING_PAYMENT_EVENT: &str = "cancelled by the seller during the payment";
@@ -29,7 +29,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
     }
     check_expected_version(&gift, command.expected_version)?;
     // A gift whose link (the recipient's secret URL) could not be delivered can still get another recipient.
-    if cx.has_feature_level_2() && gift.state().is_held_by_recipient() && undelivered::is_marked(&gift) {
+    if cx.has_feature_level_2() && gift.state().is_held_by_recipient() && undelivered::is_link_undelivered(&gift) {
         redirect::edit_recipient(cx, &mut gift, command)?;
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         save(cx, &mut gift)?;
@@ -45,8 +45,8 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     if let Some(recipient) = command.recipient {
         validate::check_party("recipient", &recipient)?;
-        redaction::replace_recipient(cx, &mut gift, recipient)?;
-        validate::check_reachable(gift.recipient(), gift.sender())?;
+        redaction::replace_and_erase_former_recipient(cx, &mut gift, recipient)?;
+        validate::check_recipient_or_sender_reachable(gift.recipient(), gift.sender())?;
     }
     if let Some(message) = command.message {
         validate::check_message(&message)?;
@@ -55,7 +55,7 @@ pub(crate) fn edit(cx: &mut Context, command: Edit) -> Result<CommandOutcome<Gif
     if command.send_at != 0 {
         change_send_time(cx, &mut gift, command.send_at, command.send_at_local)?;
     }
-    add_event(cx, &mut gift, "changed by the sender");
+    add_history_event(cx, &mut gift, "changed by the sender");
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
@@ -101,9 +101,13 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         if !gift.is_cancel_requested {
             gift.is_cancel_requested = true;
             // If the capture is being requested again, only query its result from now on.
-            crate::payment::abort_repeated_confirmation(cx, &gift.id)?;
+            crate::payment::replace_reconfirmation_with_query(cx, &gift.id)?;
             let sender_event = "taken back by the sender, whatever becomes of the payment";
-            add_event(cx, &mut gift, if by_seller { SELLER_CANCELLED_DURING_PAYMENT_EVENT } else { sender_event });
+            add_history_event(
+                cx,
+                &mut gift,
+                if by_seller { SELLER_CANCELLED_DURING_PAYMENT_EVENT } else { sender_event },
+            );
         }
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));

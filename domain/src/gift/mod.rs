@@ -54,16 +54,16 @@ mod validate;
 mod zone_moves;
 
 pub use crate::base::gift_state::State;
-pub use crate::base::secret::Secret;
+pub use crate::base::secret::HashedAndEncryptedSecret;
 pub use crate::notification::Party;
-pub use address::{is_email, is_phone, is_push_token, normalized_phone};
+pub use address::{is_e164_phone, is_email, is_push_token, normalized_phone};
 pub use command::{
     Accept, BeginSend, Cancel, Edit, Expire, Redeem, Remind, ReportSent, Reserve, ResolveSend, SendCheckResult,
     SendLater, SendTurn, SendUnknown, SendWork, Transfer,
 };
 pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use lifetime::{expire, remind};
-pub use lists::backfill::{IndexBackfill, Level4Cleanup, has_gifts};
+pub use lists::backfill::{IndexBackfillBusiness, Level4CleanupBusiness, has_gifts};
 pub use lists::backfill_progress::{is_index_backfill_complete, is_level_4_cleanup_complete};
 pub use lists::phone_index::list_by_phone;
 pub use lists::read::{
@@ -84,7 +84,7 @@ pub use personal_data::retention::{
 pub(crate) use receive::{accept, transfer};
 pub use record::{Event, Gift, GiftSecrets, Redemption, RestoreMarks, SendAttempt, SendProgress};
 pub(crate) use redeem::redeem;
-pub use redeem::{GiftReturns, UndoRedemption, UndoRedemptionAnswer};
+pub use redeem::{UndoRedemption, UndoRedemptionAnswer, UndoRedemptionBusiness};
 pub(crate) use reserve::reserve;
 pub(crate) use restored::{mark_gift_key_lost, mark_possibly_sent, record_lost_redemption};
 pub use sending::channels::NextChannel;
@@ -99,10 +99,10 @@ pub use support::{GiftSupportBusiness, SupportAction, SupportCommand};
 pub use validate::{
     EDIT_CUTOFF_BEFORE_SEND, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, SEND_AHEAD_MAX, SEND_AHEAD_MIN, check_party,
 };
-pub use zone_moves::{LocalTimeGift, TimeZoneMove, TimeZoneMoves, scan_local_time_gifts};
+pub use zone_moves::{LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness, scan_local_time_gifts};
 
-use lists::manual_review::end_review;
+use lists::manual_review::end_review_unless_link_lost;
 use payments::refund::start_refund;
 use store::load::{find, find_by_secret, load};
 use store::review::request_review;
-use store::save::{add_event, change_state, check_expected_version, save};
+use store::save::{add_history_event, change_state, check_expected_version, save};

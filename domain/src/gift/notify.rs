@@ -9,22 +9,22 @@ use super::record::Gift;
 
 /// Schedules a notification for now. Returns false if none will be sent, for example because no channel reaches the
 /// addressee.
-pub(super) fn send(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
-    send_excluding_channels(cx, gift, kind, &[])
+pub(super) fn schedule(cx: &mut Context, gift: &Gift, kind: NotificationKind) -> Result<bool, DomainError> {
+    schedule_excluding_channels(cx, gift, kind, &[])
 }
 
 /// Works like [`schedule`], but skips the channels in `excluded`.
-pub(super) fn send_excluding_channels(
+pub(super) fn schedule_excluding_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,
     excluded: &[Channel],
 ) -> Result<bool, DomainError> {
-    send_with_adjusted_channels(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
+    schedule_with_adjusted_channels(cx, gift, kind, |channels| channels.retain(|channel| !excluded.contains(channel)))
 }
 
 /// Works like [`schedule`], after `adjust_channels` has changed the addressee's channels or their order.
-pub(super) fn send_with_adjusted_channels(
+pub(super) fn schedule_with_adjusted_channels(
     cx: &mut Context,
     gift: &Gift,
     kind: NotificationKind,

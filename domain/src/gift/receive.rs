@@ -13,7 +13,8 @@ use crate::notification::NotificationKind;
 use super::personal_data::redaction;
 use super::sending::{arrival, evidence, undelivered};
 use super::{
-    Accept, Gift, GiftSecrets, Party, State, Transfer, add_event, change_state, find_by_secret, notify, save, validate,
+    Accept, Gift, GiftSecrets, Party, State, Transfer, add_history_event, change_state, find_by_secret, notify, save,
+    validate,
 };
 
 pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome<Gift>, DomainError> {
@@ -27,11 +28,11 @@ pub(crate) fn accept(cx: &mut Context, command: Accept) -> Result<CommandOutcome
     }
     check_not_expired(cx, &gift, State::Accepted)?;
     change_state(cx, &mut gift, State::Accepted, arrival::ACCEPTED_EVENT)?;
-    arrival::mark_arrived(cx, &mut gift);
+    arrival::mark_link_arrived(cx, &mut gift);
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     undelivered::clear_review_mark(cx, &mut gift)?;
     // `Received` notifies the sender that the gift was accepted.
-    notify::send(cx, &gift, NotificationKind::Received)?;
+    notify::schedule(cx, &gift, NotificationKind::Received)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
@@ -59,9 +60,9 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
     change_holder(cx, &mut gift, recipient, command.secrets)?;
     gift.transferred = true;
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
-    add_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
+    add_history_event(cx, &mut gift, arrival::TRANSFERRED_EVENT);
     // `Arrived` is the notification that brings a recipient the link.
-    notify::send(cx, &gift, NotificationKind::Arrived)?;
+    notify::schedule(cx, &gift, NotificationKind::Arrived)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
@@ -75,17 +76,19 @@ pub(super) fn change_holder(
 ) -> Result<(), DomainError> {
     // Error messages call the field `secrets` "draw".
     let missing_secrets = || Refusal::invalid("draw", "a link and a code");
-    let (link, code) = secrets.as_ref().and_then(GiftSecrets::link_and_code).ok_or_else(missing_secrets)?;
+    let (link, code) = secrets.as_ref().and_then(GiftSecrets::link_and_code_if_valid).ok_or_else(missing_secrets)?;
     let old_secrets = gift.secrets.clone().ok_or_else(missing_secrets)?;
-    let link_key = keys::gift_of_link(cx.namespace(), &link.hash);
-    let code_key = keys::gift_of_code(cx.namespace(), &code.hash);
+    let link_key = keys::gift_link_index(cx.namespace(), &link.hash);
+    let code_key = keys::gift_code_index(cx.namespace(), &code.hash);
     if cx.get_raw(&link_key)?.is_some() || cx.get_raw(&code_key)?.is_some() {
         return Err(Refusal::secret_collision("the code or link").into());
     }
     // Invalidate the old code, which may have been seen. The old link still resolves, so that its page can show what
     // happened, but it no longer controls the gift.
-    if let Some((_, code)) = old_secrets.link_and_code().filter(|_| !injected_bugs::is_enabled(Bug::KeepsOldCode)) {
-        cx.delete(&keys::gift_of_code(cx.namespace(), &code.hash))?;
+    if let Some((_, code)) =
+        old_secrets.link_and_code_if_valid().filter(|_| !injected_bugs::is_enabled(Bug::KeepsOldCode))
+    {
+        cx.delete(&keys::gift_code_index(cx.namespace(), &code.hash))?;
     }
     cx.put_raw(&link_key, gift.id.as_bytes())?;
     cx.put_raw(&code_key, gift.id.as_bytes())?;
@@ -93,7 +96,7 @@ pub(super) fn change_holder(
     super::restored::after_secrets_replaced(cx, gift)?;
     gift.holder_number += 1;
     gift.has_link_arrived = false;
-    redaction::replace_recipient(cx, gift, recipient)?;
+    redaction::replace_and_erase_former_recipient(cx, gift, recipient)?;
     undelivered::clear_review_mark(cx, gift)?;
     Ok(())
 }
@@ -101,7 +104,7 @@ pub(super) fn change_holder(
 /// Returns the gift with this link hash, and rejects the link of an earlier holder. Using the link proves that it was
 /// sent, so a gift in SEND_UNKNOWN becomes SENT. `target_state` is only reported in the rejection.
 fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State) -> Result<Gift, DomainError> {
-    let mut gift = find_by_secret(cx, &keys::gift_of_link(cx.namespace(), link_hash), "link")?;
+    let mut gift = find_by_secret(cx, &keys::gift_link_index(cx.namespace(), link_hash), "link")?;
     if !gift.is_current_link(link_hash) {
         return Err(Refusal { target_state: target_state.into(), ..Refusal::stale_link("link") }.into());
     }
@@ -112,7 +115,7 @@ fn find_by_current_link(cx: &mut Context, link_hash: &[u8], target_state: State)
 /// Rejects an expired gift. Only the time counts, not whether the expiry trigger has run. `target_state` is only
 /// reported in the rejection.
 pub(super) fn check_not_expired(cx: &Context, gift: &Gift, target_state: State) -> Result<(), Refusal> {
-    match gift.state().is_held_by_recipient() && !gift.is_valid_at(cx.now()) {
+    match gift.state().is_held_by_recipient() && !gift.expires_after(cx.now()) {
         true => Err(Refusal::too_late(gift.state(), target_state, "until it expired")),
         false => Ok(()),
     }

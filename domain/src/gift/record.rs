@@ -4,7 +4,7 @@
 //! no result is *resumed*: it continues that attempt. A *nonce* is the random number that identifies an executor's
 //! request for a turn, and is the same in its retries.
 
-use crate::base::secret::Secret;
+use crate::base::secret::HashedAndEncryptedSecret;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
@@ -27,10 +27,10 @@ static EMPTY_PRODUCT: LazyLock<Product> = LazyLock::new(Product::default);
 pub struct GiftSecrets {
     /// The token of the link.
     #[prost(message, optional, tag = "1")]
-    pub link: Option<Secret>,
+    pub link: Option<HashedAndEncryptedSecret>,
     /// The code.
     #[prost(message, optional, tag = "2")]
-    pub code: Option<Secret>,
+    pub code: Option<HashedAndEncryptedSecret>,
 }
 
 /// An attempt to send on a channel.
@@ -58,7 +58,7 @@ pub struct SendAttempt {
 pub struct SendProgress {
     /// The retry round, from 1. A new round begins after each pause.
     #[prost(uint32, tag = "1")]
-    pub round: u32,
+    pub retry_round: u32,
     /// The attempt in flight. Its message may have been sent.
     #[prost(message, optional, tag = "2")]
     pub attempt_in_flight: Option<SendAttempt>,
@@ -91,7 +91,7 @@ pub struct SendProgress {
 
 impl SendProgress {
     /// Returns the nonce of the turn that began the attempt in flight, or 0 if it is unknown.
-    pub(super) fn nonce_of_attempt(&self) -> u64 {
+    pub(super) fn nonce_that_began_attempt(&self) -> u64 {
         if self.was_resumed || self.newest_turn_nonce == 0 {
             self.resumed_attempt_nonce
         } else {
@@ -138,7 +138,7 @@ pub struct RestoreMarks {
     pub is_link_lost: bool,
     /// The time of the decision to send the gift with a new link, although the lost cluster may have sent it; 0: none.
     #[prost(uint64, tag = "4")]
-    pub sent_anew_at: u64,
+    pub new_link_decided_at: u64,
     /// The value of [`Gift::holder_number`] after a lost link was replaced; 0: none was.
     #[prost(uint32, tag = "5")]
     pub holder_number_after_renewal: u32,
@@ -221,7 +221,7 @@ pub struct Gift {
     pub send_trigger_id: String,
     /// The id of the trigger for the next reminder or the expiry.
     #[prost(string, tag = "21")]
-    pub lifetime_timer_id: String,
+    pub reminder_or_expiry_trigger_id: String,
     /// The reason why the gift failed or needs manual review.
     #[prost(string, tag = "22")]
     pub trouble: String,
@@ -243,7 +243,7 @@ pub struct Gift {
     pub is_cancel_requested: bool,
     /// True if the gift failed and nothing was captured, so there is nothing to refund.
     #[prost(bool, tag = "28")]
-    pub has_failed_unpaid: bool,
+    pub has_failed_without_capture: bool,
     /// True if the link was not delivered. This is a reason for manual review, independent of any other.
     #[prost(bool, tag = "29")]
     pub is_link_undelivered: bool,
@@ -253,7 +253,7 @@ pub struct Gift {
     /// The time of a restore that found the gift due and not sent; 0: none. The lost cluster may have sent it before
     /// then.
     #[prost(uint64, tag = "40")]
-    pub restored_at: u64,
+    pub restored_while_due_at: u64,
     /// Whether its recipient was erased. The recipient is overwritten once the gift can no longer be used.
     #[prost(bool, tag = "42")]
     pub recipient_erased: bool,
@@ -263,7 +263,7 @@ pub struct Gift {
     pub former_recipient_erased: bool,
     /// The times at which the link was resent, oldest first. A resend drops those that no longer count for its limit.
     #[prost(uint64, repeated, tag = "43")]
-    pub resent_at: Vec<u64>,
+    pub recent_resend_times: Vec<u64>,
     /// True if the current holder has accepted the gift, or a provider has confirmed the delivery of the current link.
     /// Stored from feature level 4 on.
     #[prost(bool, tag = "50")]
@@ -308,14 +308,15 @@ impl Gift {
     }
 
     /// Returns whether `now` is before the expiry. The state is not checked.
-    pub fn is_valid_at(&self, now: scheduler::time::Timestamp) -> bool {
+    pub fn expires_after(&self, now: scheduler::time::Timestamp) -> bool {
         now.as_millis() < self.expires_at
     }
 
     /// Returns whether the gift is final, unless a shop undoes its redemption. A FAILED gift that was paid must be
     /// refunded first.
     pub fn has_ended(&self) -> bool {
-        matches!(self.state(), State::Used | State::Refunded) || self.state() == State::Failed && self.has_failed_unpaid
+        matches!(self.state(), State::Used | State::Refunded)
+            || self.state() == State::Failed && self.has_failed_without_capture
     }
 
     /// Returns whether an erasure has marked the gift.
@@ -332,7 +333,7 @@ impl Gift {
     }
 
     /// Returns the gift's own message, as opposed to later notifications, if it was sent and has the current link.
-    pub(super) fn original_message(&self) -> Option<&SendAttempt> {
+    pub(super) fn accepted_attempt_with_current_link(&self) -> Option<&SendAttempt> {
         self.send_progress
             .as_ref()
             .and_then(|sending| sending.accepted_attempt.as_ref())
@@ -340,7 +341,7 @@ impl Gift {
             .filter(|_| self.holder_number == 1)
     }
 
-    pub(crate) fn price(&self) -> u64 {
+    pub(crate) fn price_won(&self) -> u64 {
         self.product.as_ref().map_or(0, |product| product.price_won)
     }
 }
@@ -349,6 +350,6 @@ impl Gift {
 pub(crate) const SENDING_STARTED_EVENT: &str = "a gifticon was drawn, it is being sent";
 
 /// Returns the event of a message that a provider has accepted.
-pub(crate) fn sent_event(channel: Channel) -> String {
+pub(crate) fn sent_event_text(channel: Channel) -> String {
     format!("sent by {}", channel.name())
 }

@@ -9,18 +9,20 @@ use scheduler::upgrade::LEVEL_0_5;
 
 use super::receive::check_not_expired;
 use super::sending::{arrival, undelivered};
-use super::{Gift, Redeem, State, add_event, change_state, end_review, find_by_secret, save, timers};
+use super::{
+    Gift, Redeem, State, add_history_event, change_state, end_review_unless_link_lost, find_by_secret, save, timers,
+};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::idempotency::{IdempotentRequest, RequestKind};
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
 use crate::product::{CodeForm, Product};
-use crate::redemption::{ShopCallAllowance, ShopKey, other_shops_use_error, use_returned_error};
+use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};
 
 /// The [`Business`] that applies [`UndoRedemption`].
 #[derive(Clone, Copy, Debug)]
-pub struct GiftReturns;
+pub struct UndoRedemptionBusiness;
 
 /// Undoes the redemption of a gift.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -33,7 +35,7 @@ pub struct UndoRedemption {
     pub redemption_request_id: Bytes,
     /// Present if the caller authenticated with a shop's API key.
     #[prost(message, optional, tag = "3")]
-    pub shop_key: Option<ShopKey>,
+    pub shop_key: Option<ShopApiKey>,
 }
 
 /// The answer to an [`UndoRedemption`]: the part of the gift that a shop may see.
@@ -52,7 +54,7 @@ pub struct UndoRedemptionAnswer {
 }
 
 pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOutcome<Gift>, DomainError> {
-    let mut gift = find_by_secret(cx, &keys::gift_of_code(cx.namespace(), &command.code_hash), "code")?;
+    let mut gift = find_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
     // A code of digits is easier to guess, so only a shop's registered terminal may redeem it. The server has already
     // checked this; here is the second line of defence.
     if gift.product().code_form() == CodeForm::Digits && command.terminal.is_empty() {
@@ -61,13 +63,13 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     // Leave the shop key out of the digest that identifies duplicates, because earlier releases lack that field.
     let shop_key = command.shop_key.take();
     if let Some(at) = early_return_request(&command.request_id).applied_at(cx, &gift.id)? {
-        return Err(use_returned_error(at).into());
+        return Err(redemption_already_undone_error(at).into());
     }
     let request = IdempotentRequest::new(RequestKind::Redeem, &command.request_id, &command);
     if let Some(original) = request.find_original(cx, &gift.id, &gift.recent_requests)? {
         return match &gift.redemption {
             Some(current) if current.request_id != command.request_id => {
-                Err(use_returned_error(current.returned_at).into())
+                Err(redemption_already_undone_error(current.returned_at).into())
             }
             _ => Ok(original.replayed_outcome(gift)),
         };
@@ -78,27 +80,27 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
     if cx.has_feature_level_5() {
         load_shop_allowance(cx, &gift, &command.code_hash, shop_key.as_ref())?
             // The text is the advice in the error, if the shop has reached its limit.
-            .count_use(cx, "support can refund the gift")?;
+            .count_use_or_reject(cx, "support can refund the gift")?;
         let redemption = gift.redemption.get_or_insert_default();
         redemption.request_id = command.request_id;
         redemption.shop_key_id = shop_key.unwrap_or_default().id;
     }
     gift.shop = cx.truncate_text(command.shop, 64);
     // A used gift has no reminders and does not expire.
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    end_review(cx, &mut gift)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
 }
 
-impl Business for GiftReturns {
-    const NUMBER: u32 = 21;
+impl Business for UndoRedemptionBusiness {
+    const ID_IN_LOG: u32 = 21;
     const FEATURE_LEVEL: u32 = LEVEL_0_5;
     type Command = UndoRedemption;
     type Answer = UndoRedemptionAnswer;
 
     fn apply(cx: &mut Context, command: UndoRedemption) -> Result<CommandOutcome<UndoRedemptionAnswer>, DomainError> {
-        let mut gift = find_by_secret(cx, &keys::gift_of_code(cx.namespace(), &command.code_hash), "code")?;
+        let mut gift = find_by_secret(cx, &keys::gift_code_index(cx.namespace(), &command.code_hash), "code")?;
         let allowance = load_shop_allowance(cx, &gift, &command.code_hash, command.shop_key.as_ref())?;
         let unknown_use = UndoRedemptionAnswer { is_use_unknown: true, ..UndoRedemptionAnswer::default() };
         let early_return = early_return_request(&command.redemption_request_id);
@@ -106,7 +108,7 @@ impl Business for GiftReturns {
             return Ok(CommandOutcome::replayed(unknown_use));
         }
         let has_request_id = !command.redemption_request_id.is_empty();
-        if has_request_id && !early_return.is_id_known(cx, &gift.id, &gift.recent_requests)? {
+        if has_request_id && !early_return.has_any_request_used_id(cx, &gift.id, &gift.recent_requests)? {
             // This is an early return. Remember it, unless the shop has reached its limit for this code.
             if !allowance.is_exhausted() {
                 allowance.count_return(cx)?;
@@ -135,16 +137,16 @@ impl Business for GiftReturns {
 
 /// Makes a used gift ACCEPTED again. If its validity has ended meanwhile, its timer expires it at once.
 fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    // `State::next_states` lacks USED to ACCEPTED, so that the recipient cannot revive a used gift by accepting it. The state
-    // is therefore set directly.
+    // `State::next_states` lacks USED to ACCEPTED, so that the recipient cannot revive a used gift by accepting it. The
+    // state is therefore set directly.
     gift.state = State::Accepted.into();
-    add_event(cx, gift, "its use was returned");
+    add_history_event(cx, gift, "its use was returned");
     gift.shop.clear();
     let redemption = gift.redemption.get_or_insert_default();
     redemption.request_id.clear();
     redemption.returned_at = cx.now().as_millis();
     // The holder has shown the code, so the sender can no longer redirect the gift.
-    arrival::mark_arrived(cx, gift);
+    arrival::mark_link_arrived(cx, gift);
     undelivered::clear_review_mark(cx, gift)?;
     let next_reminder = gift.next_reminder_index;
     timers::schedule_reminder_or_expiry(cx, gift, next_reminder)?;
@@ -161,7 +163,7 @@ fn load_shop_allowance(
     cx: &Context,
     gift: &Gift,
     code_hash: &[u8],
-    caller: Option<&ShopKey>,
+    caller: Option<&ShopApiKey>,
 ) -> Result<ShopCallAllowance, DomainError> {
     ShopCallAllowance::load(cx, code_hash, caller, |name| keys::idempotency_record(cx.namespace(), &gift.id, name))
 }

@@ -23,7 +23,8 @@ use super::lists::{phone_index, time_index};
 use super::manage::finish_cancellation;
 use super::personal_data::redaction;
 use super::{
-    Gift, Reserve, State, add_event, change_state, end_review, find, get, notify, save, start_refund, validate,
+    Gift, Reserve, State, add_history_event, change_state, end_review_unless_link_lost, find, get, notify, save,
+    start_refund, validate,
 };
 
 /// A sender is notified of a declined payment only after this time. Before it, the reply to the reservation can report
@@ -46,7 +47,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
     }
     // The id of a deleted gift cannot be reused: the provider would confirm the old payment again, and the new gift
     // would cost nothing.
-    if cx.has_feature_level_3() && payment::get_archived(cx, cx.namespace(), &command.gift_id)?.is_some() {
+    if cx.has_feature_level_3() && payment::get_archived_summary(cx, cx.namespace(), &command.gift_id)?.is_some() {
         return Err(Refusal::already_exists("gift").into());
     }
     validate::check_reservation(&command, cx.now())?;
@@ -71,8 +72,8 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
         ..Gift::default()
     };
     change_state(cx, &mut gift, State::PendingPayment, "reserved, the payment begins")?;
-    payment::begin(cx, &gift.id, payment, gift.price())?;
-    let sender_index_key = keys::gift_of_sender(cx.namespace(), &gift.sender().id, created_generation);
+    payment::begin(cx, &gift.id, payment, gift.price_won())?;
+    let sender_index_key = keys::gift_sender_index(cx.namespace(), &gift.sender().id, created_generation);
     cx.put_raw(&sender_index_key, gift.id.as_bytes())?;
     time_index::add(cx, &gift)?;
     phone_index::add(cx, &gift)?;
@@ -85,7 +86,7 @@ pub(crate) fn reserve(cx: &mut Context, command: Reserve) -> Result<CommandOutco
 pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     if gift.is_cancel_requested {
-        end_review(cx, &mut gift)?;
+        end_review_unless_link_lost(cx, &mut gift)?;
         *payment = finish_cancellation(cx, &mut gift)?;
         save(cx, &mut gift)?;
         return Ok(gift);
@@ -105,8 +106,8 @@ pub(crate) fn handle_paid(cx: &mut Context, payment: &mut Payment, refundable_un
     change_state(cx, &mut gift, State::Reserved, "paid")?;
     // 1 is the number of the first round of send attempts.
     schedule_send(cx, &mut gift, send_at, 1)?;
-    end_review(cx, &mut gift)?;
-    notify::send(cx, &gift, NotificationKind::Reserved)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
+    notify::schedule(cx, &gift, NotificationKind::Reserved)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
@@ -118,10 +119,10 @@ fn refund_failed_gift(
     payment: &mut Payment,
     reason: &str,
 ) -> Result<Gift, DomainError> {
-    end_review(cx, &mut gift)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
     // The ledger account `Held` has the money of gifts that are paid but not sent.
     *payment = start_refund(cx, &gift, Account::Held, reason)?;
-    notify::send(cx, &gift, NotificationKind::Failed)?;
+    notify::schedule(cx, &gift, NotificationKind::Failed)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }
@@ -130,7 +131,7 @@ fn refund_failed_gift(
 pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     gift.trouble = format!("not paid: {}", payment.error);
-    gift.has_failed_unpaid = !was_captured;
+    gift.has_failed_without_capture = !was_captured;
     if gift.state() == State::PendingPayment {
         change_state(
             cx,
@@ -139,14 +140,14 @@ pub(crate) fn handle_unpaid(cx: &mut Context, payment: &Payment, was_captured: b
             if was_captured { "paid wrongly, the money goes back" } else { "not paid" },
         )?;
     } else {
-        add_event(cx, &mut gift, "money arrived late, it goes back");
+        add_history_event(cx, &mut gift, "money arrived late, it goes back");
     }
-    end_review(cx, &mut gift)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
     let is_too_late_for_reply = cx.now() > Timestamp::from_millis(gift.created_at).after(DECLINE_NOTICE_AFTER);
     // The reply to the reservation may not have reported the decline, if it came late or the payment was UNKNOWN. A
     // payment that was UNKNOWN has at least one status query.
     if !was_captured && (payment.status_query_count > 0 || is_too_late_for_reply) {
-        notify::send(cx, &gift, NotificationKind::Declined)?;
+        notify::schedule(cx, &gift, NotificationKind::Declined)?;
     }
     save(cx, &mut gift)?;
     Ok(gift)
@@ -179,7 +180,7 @@ pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), Domai
     }
     redaction::before_deleting_reservation(cx, id)?;
     let sender_index_key =
-        keys::gift_of_sender(cx.namespace(), &gift.sender().id, Generation::from_number(gift.created_generation));
+        keys::gift_sender_index(cx.namespace(), &gift.sender().id, Generation::from_number(gift.created_generation));
     let gift_key = keys::gift(cx.namespace(), id);
     let payment_key = keys::payment(cx.namespace(), id);
     let review_key = keys::gift_needing_review(cx.namespace(), id);
@@ -197,8 +198,8 @@ pub(crate) fn delete_reservation(cx: &mut Context, id: &str) -> Result<(), Domai
 pub(crate) fn handle_refunded(cx: &mut Context, payment: &Payment) -> Result<Gift, DomainError> {
     let mut gift = find(cx, &payment.id)?;
     change_state(cx, &mut gift, State::Refunded, "the money is back")?;
-    end_review(cx, &mut gift)?;
-    notify::send(cx, &gift, NotificationKind::Refunded)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
+    notify::schedule(cx, &gift, NotificationKind::Refunded)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }

@@ -10,9 +10,9 @@
 use bytes::Bytes;
 use scheduler::domain::DomainError;
 
-use super::lists::manual_review::{LINK_LOST_REASON, end_review};
+use super::lists::manual_review::{LINK_LOST_REASON, end_review_unless_link_lost};
 use super::store::secrets;
-use super::{Gift, GiftSecrets, State, add_event, change_state, find, request_review, save, start_refund};
+use super::{Gift, GiftSecrets, State, add_history_event, change_state, find, request_review, save, start_refund};
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::{keys, triggers};
@@ -27,12 +27,12 @@ pub(crate) fn mark_possibly_sent(
     pre_restore_secrets: Option<GiftSecrets>,
 ) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
-    gift.restored_at = restored_at;
+    gift.restored_while_due_at = restored_at;
     if cx.has_feature_level_4() {
         let marks = gift.restore_marks.get_or_insert_default();
         if let Some(candidate) =
             pre_restore_secrets.filter(|_| gift.secrets.is_none() && marks.pre_restore_link_hash.is_empty())
-            && let Some((link, code)) = candidate.link_and_code()
+            && let Some((link, code)) = candidate.link_and_code_if_valid()
             && secrets::try_add_to_indexes(cx, id, &candidate)?
         {
             // Store only the hashes. When several nodes restore the same partition, their ciphertexts differ.
@@ -40,7 +40,7 @@ pub(crate) fn mark_possibly_sent(
             marks.pre_restore_code_hash = code.hash.clone();
         }
     }
-    add_event(cx, &mut gift, "the cluster was restored; it may have been sent already");
+    add_history_event(cx, &mut gift, "the cluster was restored; it may have been sent already");
     save(cx, &mut gift)
 }
 
@@ -51,24 +51,24 @@ pub(crate) fn mark_gift_key_lost(cx: &mut Context, id: &str, restored_at: u64) -
     let is_unsent = matches!(gift.state(), State::PendingPayment | State::Reserved | State::Sending);
     gift.restore_marks.get_or_insert_default().is_link_lost = gift.secrets.is_some();
     // The limit on resends must not delay the new link.
-    gift.resent_at.clear();
+    gift.recent_resend_times.clear();
     if is_unsent {
         reset_for_new_link(cx, &mut gift, restored_at)?;
     }
     if gift.state().is_held_by_recipient() {
         // For a gift whose link is lost, this starts a review instead of ending one.
-        end_review(cx, &mut gift)?;
+        end_review_unless_link_lost(cx, &mut gift)?;
     }
-    add_event(cx, &mut gift, "the cluster was restored without the gift key");
+    add_history_event(cx, &mut gift, "the cluster was restored without the gift key");
     save(cx, &mut gift)
 }
 
 /// Gives up on the messages that the lost cluster may have sent. The gift's link and its idempotency keys are derived
 /// from `restored_at` too, so it is sent with new ones.
 pub(super) fn reset_for_new_link(cx: &mut Context, gift: &mut Gift, restored_at: u64) -> Result<(), DomainError> {
-    gift.restore_marks.get_or_insert_default().sent_anew_at = restored_at;
+    gift.restore_marks.get_or_insert_default().new_link_decided_at = restored_at;
     // With 0, executors no longer search for messages of the lost cluster.
-    gift.restored_at = 0;
+    gift.restored_while_due_at = 0;
     if let Some(sending) = &mut gift.send_progress {
         sending.attempt_in_flight = None;
         sending.newest_turn_nonce = 0;
@@ -104,17 +104,17 @@ pub(super) fn renew_lost_link(
     gift.holder_number += 1;
     gift.has_link_arrived = false;
     gift.restore_marks.get_or_insert_default().holder_number_after_renewal = gift.holder_number;
-    add_event(cx, gift, "it got a new link and code");
+    add_history_event(cx, gift, "it got a new link and code");
     super::sending::undelivered::clear_review_mark(cx, gift).map(drop)
 }
 
 /// Invalidates the pre-restore code of a gift that has got a new link and code, and ends its review for a lost link.
 pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(marks) = &mut gift.restore_marks else { return Ok(()) };
-    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_of_code)?;
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_code_index)?;
     if std::mem::take(&mut marks.is_link_lost) && gift.trouble == LINK_LOST_REASON {
         gift.trouble.clear();
-        end_review(cx, gift)?;
+        end_review_unless_link_lost(cx, gift)?;
     }
     Ok(())
 }
@@ -122,8 +122,8 @@ pub(super) fn after_secrets_replaced(cx: &mut Context, gift: &mut Gift) -> Resul
 /// Removes the pre-restore link and code from the indexes.
 pub(super) fn unindex_pre_restore_secrets(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     let Some(marks) = &mut gift.restore_marks else { return Ok(()) };
-    unindex_and_clear_hash(cx, &mut marks.pre_restore_link_hash, keys::gift_of_link)?;
-    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_of_code)
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_link_hash, keys::gift_link_index)?;
+    unindex_and_clear_hash(cx, &mut marks.pre_restore_code_hash, keys::gift_code_index)
 }
 
 fn unindex_and_clear_hash(
@@ -137,7 +137,7 @@ fn unindex_and_clear_hash(
 /// Returns whether a restore found the gift due, and it is paid but still not known to be sent.
 pub(super) fn may_have_been_sent(cx: &Context, gift: &Gift) -> bool {
     let is_unsent = matches!(gift.state(), State::Reserved | State::Sending | State::SendUnknown);
-    cx.has_feature_level_4() && is_unsent && (gift.restored_at != 0 || gift.restore_marks.is_some())
+    cx.has_feature_level_4() && is_unsent && (gift.restored_while_due_at != 0 || gift.restore_marks.is_some())
 }
 
 /// Cancels a gift that is in doubt, although its send trigger may have fired. The lost cluster may have refunded it,
@@ -152,7 +152,7 @@ pub(super) fn cancel_possibly_sent(cx: &mut Context, gift: &mut Gift) -> Result<
     stop_sending(cx, gift)?;
     secrets::remove_from_indexes(cx, gift.secrets.as_ref().unwrap_or(&GiftSecrets::default()))?;
     unindex_pre_restore_secrets(cx, gift)?;
-    end_review(cx, gift)?;
+    end_review_unless_link_lost(cx, gift)?;
     start_refund(cx, gift, account, "the gift was cancelled").map(drop)
 }
 
@@ -172,10 +172,10 @@ pub(crate) fn record_lost_redemption(
         stop_sending(cx, &gift)?;
         if gift.state() == State::Reserved {
             change_state(cx, &mut gift, State::Sending, "the lost cluster began to send it")?;
-            ledger::post_movement(cx, id, Account::Held, Account::InTransit, gift.price())?;
+            ledger::post_movement(cx, id, Account::Held, Account::InTransit, gift.price_won())?;
         }
         change_state(cx, &mut gift, State::Sent, "the lost cluster sent it")?;
-        ledger::post_movement(cx, id, Account::InTransit, Account::Delivered, gift.price())?;
+        ledger::post_movement(cx, id, Account::InTransit, Account::Delivered, gift.price_won())?;
     }
     if gift.state() == State::Sent {
         change_state(cx, &mut gift, State::Accepted, "it was accepted before the restore")?;
@@ -183,8 +183,8 @@ pub(crate) fn record_lost_redemption(
     let description = format!("{} says that it was used before the restore", cx.truncate_text(operator, 64));
     change_state(cx, &mut gift, State::Used, &description)?;
     gift.shop = cx.truncate_text(shop, 64);
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    end_review(cx, &mut gift)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
+    end_review_unless_link_lost(cx, &mut gift)?;
     save(cx, &mut gift)
 }
 
@@ -197,7 +197,8 @@ fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
 /// Returns whether it did. A refund would kill a link that its recipient may have.
 pub(super) fn request_review_if_possibly_sent(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
     const REVIEW_REASON: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
-    let needs_review = gift.restored_at != 0 && gift.state() != State::SendUnknown && may_have_been_sent(cx, gift);
+    let needs_review =
+        gift.restored_while_due_at != 0 && gift.state() != State::SendUnknown && may_have_been_sent(cx, gift);
     if needs_review {
         request_review(cx, &gift.id, REVIEW_REASON)?;
     }

@@ -8,8 +8,8 @@ use scheduler::upgrade::LEVEL_0_3;
 
 use super::sending::{arrival, redirect, undelivered};
 use super::{
-    Gift, PhoneCorrection, State, add_event, change_state, check_expected_version, end_review, find, notify, receive,
-    save, start_refund,
+    Gift, PhoneCorrection, State, add_history_event, change_state, check_expected_version, end_review_unless_link_lost,
+    find, notify, receive, save, start_refund,
 };
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -60,7 +60,7 @@ pub enum SupportAction {
 }
 
 impl Business for GiftSupportBusiness {
-    const NUMBER: u32 = 13;
+    const ID_IN_LOG: u32 = 13;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = SupportCommand;
     type Answer = Gift;
@@ -75,7 +75,7 @@ impl Business for GiftSupportBusiness {
             SupportAction::Resend(()) => IdempotentRequest::new(RequestKind::ResendGift, &command.request_id, &()),
             SupportAction::Refund(()) => IdempotentRequest::new(RequestKind::RefundGift, &command.request_id, &()),
             SupportAction::CorrectPhone(correction) => {
-                IdempotentRequest::new(RequestKind::CorrectGift, &command.request_id, &correction.checksum)
+                IdempotentRequest::new(RequestKind::CorrectGift, &command.request_id, &correction.phone_checksum)
             }
         };
         let mut gift = find(cx, &command.gift_id)?;
@@ -106,28 +106,28 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     receive::check_not_expired(cx, gift, gift.state())?;
     let now = cx.now().as_millis();
     let window = RESEND_WINDOW.as_millis();
-    gift.resent_at.retain(|at| at + window > now);
-    if gift.resent_at.len() >= RESENDS_MAX {
+    gift.recent_resend_times.retain(|at| at + window > now);
+    if gift.recent_resend_times.len() >= RESENDS_MAX {
         let text = format!("the link was resent {RESENDS_MAX} times in the last 24 hours, which is the limit");
-        return Err(Refusal::with_reason(
+        return Err(Refusal::from_public_reason(
             "LIMIT_REACHED",
             text,
-            [Detail::timestamp("retryAt", gift.resent_at[0] + window)],
+            [Detail::timestamp("retryAt", gift.recent_resend_times[0] + window)],
         )
         .into());
     }
     // The link takes the same way as the first time: to the recipient without push (`Arrived`), or to the sender to
     // forward (`PassOn`).
     let is_scheduled = if gift.recipient().gift_channels().is_empty() {
-        notify::send(cx, gift, NotificationKind::PassOn)?
+        notify::schedule(cx, gift, NotificationKind::PassOn)?
     } else {
-        notify::send_excluding_channels(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
+        notify::schedule_excluding_channels(cx, gift, NotificationKind::Arrived, &[Channel::Push])?
     };
     if !is_scheduled {
         return Err(wrong_state_error(gift, State::Sent, "neither its recipient nor its sender has an address").into());
     }
-    gift.resent_at.push(now);
-    add_event(cx, gift, "its link is sent again");
+    gift.recent_resend_times.push(now);
+    add_history_event(cx, gift, "its link is sent again");
     Ok(())
 }
 
@@ -135,14 +135,14 @@ fn correct_phone(cx: &mut Context, gift: &mut Gift, correction: PhoneCorrection)
     let explanation = match gift.state() {
         // The gift was restored from a backup, and the lost cluster may have sent its link to the old number. So the
         // new number needs another link.
-        State::Reserved if gift.restored_at != 0 => {
+        State::Reserved if gift.restored_while_due_at != 0 => {
             super::restored::reset_for_new_link(cx, gift, cx.now().as_millis())?;
             return redirect::correct_phone(cx, gift, correction);
         }
         State::Reserved | State::Sent => return redirect::correct_phone(cx, gift, correction),
         // The gift is ACCEPTED only because a previous holder accepted it before transferring it. The link has not
         // reached the current holder.
-        State::Accepted if undelivered::is_marked(gift) && !arrival::is_proven(cx, gift) => {
+        State::Accepted if undelivered::is_link_undelivered(gift) && !arrival::holder_provably_has_link(cx, gift) => {
             return redirect::correct_phone(cx, gift, correction);
         }
         _ => "only the number of a RESERVED or SENT gift can be corrected",
@@ -160,9 +160,9 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     }
     redirect::notify_link_revoked(cx, gift)?;
     change_state(cx, gift, State::Cancelled, "cancelled by the seller after it was sent")?;
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
     undelivered::clear_review_mark(cx, gift)?;
-    end_review(cx, gift)?;
+    end_review_unless_link_lost(cx, gift)?;
     // The refund is taken from the ledger account `Delivered`, which has the money of sent gifts.
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)
 }
@@ -171,7 +171,7 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
 fn wrong_state_error(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
     let state = gift.state().name();
     let details = [Detail::text("state", state), Detail::text("wanted", wanted.name())];
-    Refusal::with_reason("WRONG_STATE", format!("the gift is {state}; {explanation}"), details)
+    Refusal::from_public_reason("WRONG_STATE", format!("the gift is {state}; {explanation}"), details)
 }
 
 fn without_secrets(gift: Gift) -> Gift {

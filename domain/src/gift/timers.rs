@@ -25,7 +25,7 @@ const DELIVERY_CHECK_DELAY: Delay = Delay::from_secs(300);
 pub(super) fn schedule_send(cx: &mut Context, gift: &mut Gift, due: Timestamp, round: u32) -> Result<(), DomainError> {
     let local = gift.send_at_local.clone().filter(|_| round == 1);
     // The previous round's trigger is being completed, or is obsolete.
-    triggers::cancel_and_clear(cx, &mut gift.send_trigger_id)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.send_trigger_id)?;
     let plan = TriggerPlan {
         subject: &gift.id,
         purpose: Purpose::Send,
@@ -53,7 +53,7 @@ pub(crate) fn schedule_delivery_check(
     if !cx.has_feature_level_2() || !matches!(channel, Channel::Kakao | Channel::Sms) || provider_id.is_empty() {
         return Ok(());
     }
-    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.retry_round);
     let work = SendWork { gift: gift.id.clone(), round, channel: channel.into(), provider_id: provider_id.into() };
     let plan = TriggerPlan {
         subject: &gift.id,
@@ -97,8 +97,8 @@ pub(super) fn schedule_reminder_or_expiry(
     };
     // `u32::MAX` means that no reminder is left.
     gift.next_reminder_index = upcoming.map_or(u32::MAX, |(number, _)| number);
-    triggers::cancel_and_clear(cx, &mut gift.lifetime_timer_id)?;
-    gift.lifetime_timer_id =
-        triggers::schedule_internal_command(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
+    triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
+    gift.reminder_or_expiry_trigger_id =
+        triggers::schedule_command_to_apply(cx, &gift.id, purpose, Timestamp::from_millis(due), command)?;
     Ok(())
 }

@@ -38,14 +38,14 @@ pub(super) fn check_reservation(command: &Reserve, now: Timestamp) -> Result<(),
     check_party("sender", sender)?;
     let recipient = command.recipient.as_ref().ok_or_else(|| Refusal::invalid("recipient", "present"))?;
     check_party("recipient", recipient)?;
-    check_reachable(recipient, sender)?;
+    check_recipient_or_sender_reachable(recipient, sender)?;
     check_message(&command.message)?;
     check_local_time(command.send_at_local.as_ref())?;
     check_send_time(command.send_at, now)
 }
 
 /// Requires that the gift's secret URL can reach the recipient, or the sender who then forwards it.
-pub(super) fn check_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
+pub(super) fn check_recipient_or_sender_reachable(recipient: &Party, sender: &Party) -> Result<(), Refusal> {
     require(
         !recipient.gift_channels().is_empty() || !sender.notification_channels().is_empty(),
         "recipient",

@@ -6,14 +6,14 @@ use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::LEVEL_0_2;
 
 use super::lists::time_index;
-use super::{Gift, State, add_event, find, save, validate};
+use super::{Gift, State, add_history_event, find, save, validate};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 
 /// The [`Business`] that applies [`TimeZoneMove`]. It answers whether the gift has moved.
 #[derive(Clone, Copy, Debug)]
-pub struct TimeZoneMoves;
+pub struct TimeZoneMoveBusiness;
 
 /// Moves an unsent gift to another timestamp. Does nothing if its time has changed or arrived in the meantime.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -31,8 +31,8 @@ pub struct TimeZoneMove {
     pub send_at_local: Option<LocalTime>,
 }
 
-impl Business for TimeZoneMoves {
-    const NUMBER: u32 = 8;
+impl Business for TimeZoneMoveBusiness {
+    const ID_IN_LOG: u32 = 8;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = TimeZoneMove;
     type Answer = bool;
@@ -62,7 +62,7 @@ impl Business for TimeZoneMoves {
         }
         time_index::set_send_time(cx, &mut gift, command.new_send_at)?;
         gift.send_at_local = command.send_at_local;
-        add_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
+        add_history_event(cx, &mut gift, "moved, because the rules of its time zone have changed");
         save(cx, &mut gift)?;
         Ok(CommandOutcome::applied(true))
     }

@@ -3,7 +3,7 @@
 //!
 //! <https://www.crockford.com/base32.html> defines the check symbol as the number modulo 37.
 
-use super::code::{Code, CodeError, HASH_SLOT_COUNT, slot_mask};
+use super::code::{Code, CodeError, HASH_SLOT_COUNT, hash_slot_xor_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
@@ -17,7 +17,7 @@ const RANDOM_BITS: u32 = 63;
 
 pub(super) fn encode(hash_slot: u16, random_bits: u64) -> String {
     let random = random_bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ slot_mask(random);
+    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ hash_slot_xor_mask(random);
     let number = u128::from(random) << 12 | u128::from(masked_slot);
     let symbol_at = |position: usize| ALPHABET[(number >> (5 * position) & 31) as usize] as char;
     let mut text: String = (0..LENGTH - 1).rev().map(symbol_at).collect();
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
     }
     let random = (number >> 12) as u64;
     let masked_slot = (number & 0xfff) as u16;
-    let slot = masked_slot ^ slot_mask(random);
+    let slot = masked_slot ^ hash_slot_xor_mask(random);
     Ok(Code { text: encode(slot, random), hash_slot: slot, form: CodeForm::Base32 })
 }
 

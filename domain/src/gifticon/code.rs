@@ -33,7 +33,7 @@ pub enum CodeError {
 }
 
 /// Returns the mask for a slot: 12 bits that depend on the rest of the code.
-pub(super) fn slot_mask(random_bits: u64) -> u16 {
+pub(super) fn hash_slot_xor_mask(random_bits: u64) -> u16 {
     use sha2::{Digest, Sha256};
     let digest = Sha256::digest(random_bits.to_be_bytes());
     u16::from_be_bytes([digest[0], digest[1]]) & (HASH_SLOT_COUNT - 1)

@@ -5,7 +5,7 @@
 //! locked after repeated failures.
 
 use super::check_digit::damm_check_digit;
-use super::code::{Code, CodeError, HASH_SLOT_COUNT, slot_mask};
+use super::code::{Code, CodeError, HASH_SLOT_COUNT, hash_slot_xor_mask};
 use crate::product::CodeForm;
 
 /// The length of a code.
@@ -15,7 +15,7 @@ const RANDOM_BITS: u32 = 51;
 
 pub(super) fn encode(hash_slot: u16, random_bits: u64) -> String {
     let random = random_bits & ((1 << RANDOM_BITS) - 1);
-    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ slot_mask(random);
+    let masked_slot = (hash_slot % HASH_SLOT_COUNT) ^ hash_slot_xor_mask(random);
     let number = random << 12 | u64::from(masked_slot);
     let digits = format!("{number:019}");
     let check = damm_check_digit(digits.bytes().map(|byte| byte - b'0'));
@@ -37,6 +37,6 @@ pub(super) fn parse(text: &[u8]) -> Result<Code, CodeError> {
     }
     let random = number >> 12;
     let masked_slot = (number & 0xfff) as u16;
-    let slot = masked_slot ^ slot_mask(random);
+    let slot = masked_slot ^ hash_slot_xor_mask(random);
     Ok(Code { text: encode(slot, random), hash_slot: slot, form: CodeForm::Digits })
 }

@@ -33,13 +33,13 @@ impl Account {
 
 /// A day of the ledger, counted from 1970-01-01, in Korea's time (UTC+9).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Day(pub u32);
+pub struct KoreanDay(pub u32);
 
-impl Day {
+impl KoreanDay {
     /// Returns the day of a timestamp.
-    pub fn containing(time: Timestamp) -> Day {
+    pub fn containing(time: Timestamp) -> KoreanDay {
         // Timestamps end in the year 10000, which is within 32 bits of days.
-        Day(u32::try_from(time.as_millis().saturating_add(KOREA_OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
+        KoreanDay(u32::try_from(time.as_millis().saturating_add(KOREA_OFFSET_MS) / DAY_MS).unwrap_or(u32::MAX))
     }
 
     /// Returns the first timestamp of the day. For day 0, which begins before the epoch, that is the epoch.
@@ -56,11 +56,11 @@ mod tests {
     fn days_begin_at_midnight_in_korea() {
         // 2027-02-13T15:00:00Z is 2027-02-14T00:00:00+09:00.
         let midnight = Timestamp::from_millis(1_802_530_800_000);
-        assert_eq!(Day::containing(midnight).start(), midnight);
+        assert_eq!(KoreanDay::containing(midnight).start(), midnight);
         assert_eq!(
-            Day::containing(Timestamp::from_millis(midnight.as_millis() - 1)).0 + 1,
-            Day::containing(midnight).0
+            KoreanDay::containing(Timestamp::from_millis(midnight.as_millis() - 1)).0 + 1,
+            KoreanDay::containing(midnight).0
         );
-        assert_eq!(Day(0).start(), Timestamp::MIN);
+        assert_eq!(KoreanDay(0).start(), Timestamp::MIN);
     }
 }

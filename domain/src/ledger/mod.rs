@@ -15,7 +15,7 @@
 mod account;
 mod report;
 
-pub use account::{Account, Day};
+pub use account::{Account, KoreanDay};
 pub use report::{DayReport, Report, report};
 
 use scheduler::domain::DomainError;
@@ -49,7 +49,7 @@ pub(crate) fn post_movement(
     won: u64,
 ) -> Result<(), DomainError> {
     let now = cx.now();
-    let day = Day::containing(cx.now());
+    let day = KoreanDay::containing(cx.now());
     // One command can post several movements, so the key also has their count so far.
     let key = keys::ledger_journal(cx.namespace(), now, cx.generation(), cx.ledger_movement_count);
     cx.ledger_movement_count += 1;

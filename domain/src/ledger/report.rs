@@ -8,7 +8,7 @@ use scheduler::overlay::decode_counter;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
-use super::{Account, Day, Movement};
+use super::{Account, KoreanDay, Movement};
 use crate::base::{keys, stored};
 
 /// The balances of the ledger, in won. `captured` is the sum of the other five.
@@ -33,7 +33,7 @@ pub struct Report {
 /// The net change of each account on one day, in won.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DayReport {
-    pub day: Day,
+    pub day: KoreanDay,
     pub captured: i64,
     pub held: i64,
     pub in_transit: i64,
@@ -72,7 +72,7 @@ impl Report {
 
     /// Adds the report of another partition.
     pub fn merge(&mut self, other: Report) {
-        let mut days: BTreeMap<Day, DayReport> = self.days.drain(..).map(|day| (day.day, day)).collect();
+        let mut days: BTreeMap<KoreanDay, DayReport> = self.days.drain(..).map(|day| (day.day, day)).collect();
         for other_day in other.days {
             let day = days.entry(other_day.day).or_insert(DayReport { day: other_day.day, ..DayReport::default() });
             day.captured += other_day.captured;
@@ -104,13 +104,13 @@ impl Report {
 ///
 /// Earlier days are read from their totals, and the last day from its movements.
 pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Report, StoreError> {
-    let last_day = Day::containing(as_of);
-    let mut days: BTreeMap<Day, DayReport> = BTreeMap::new();
+    let last_day = KoreanDay::containing(as_of);
+    let mut days: BTreeMap<KoreanDay, DayReport> = BTreeMap::new();
     let mut is_damaged = false;
-    let first_key = keys::ledger_day_from(namespace, 0);
-    rows.scan(&first_key, &keys::ledger_day_from(namespace, last_day.0), &mut |key, value| {
+    let first_key = keys::ledger_day_totals_start(namespace, 0);
+    rows.scan(&first_key, &keys::ledger_day_totals_start(namespace, last_day.0), &mut |key, value| {
         match keys::ledger_day_fields(key)
-            .and_then(|(day, account)| Some((Day(day), Account::try_from(i32::from(account)).ok()?)))
+            .and_then(|(day, account)| Some((KoreanDay(day), Account::try_from(i32::from(account)).ok()?)))
         {
             Some((day, account)) => {
                 let entry = days.entry(day).or_insert(DayReport { day, ..DayReport::default() });
@@ -122,8 +122,8 @@ pub fn report(rows: &dyn Read, namespace: &str, as_of: Timestamp) -> Result<Repo
     })?;
     let mut last_day_report = DayReport { day: last_day, ..DayReport::default() };
     let mut has_movements = false;
-    let to = keys::ledger_journal_from(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
-    rows.scan(&keys::ledger_journal_from(namespace, last_day.start()), &to, &mut |_, value| {
+    let to = keys::ledger_movements_start(namespace, as_of.after(scheduler::time::Delay::from_millis(1)));
+    rows.scan(&keys::ledger_movements_start(namespace, last_day.start()), &to, &mut |_, value| {
         match stored::decode::<Movement>("journal", value) {
             // An amount above the limit of a payment means that the row is damaged.
             Ok(movement) if movement.won > super::PAYMENT_WON_MAX => is_damaged = true,

@@ -44,7 +44,7 @@ impl NotificationKind {
 
     /// Returns whether the notification delivers the link for the first time, so that the gift cannot be opened without
     /// it.
-    pub(crate) fn delivers_gift(self) -> bool {
+    pub(crate) fn is_first_link_delivery(self) -> bool {
         matches!(self, NotificationKind::PassOn | NotificationKind::Arrived)
     }
 
@@ -52,6 +52,6 @@ impl NotificationKind {
     /// is retried for most of a day, about as long as the gift's own message. Others are retried for two hours, after
     /// which they are of little use.
     pub(super) fn retry_policy(self) -> RetryPolicy {
-        triggers::retry_policy(if self.delivers_gift() { 100 } else { 18 }, 1_000, 900_000)
+        triggers::retry_policy(if self.is_first_link_delivery() { 100 } else { 18 }, 1_000, 900_000)
     }
 }

@@ -31,7 +31,8 @@ pub use record::{
     MaskedAddress, NOTIFICATIONS_PER_GIFT_MAX, Notification, NotificationReport, NotificationStatus, list,
 };
 pub(crate) use record::{
-    apply_report, delete_all, erase_addressees, mark_undelivered, may_have_delivered_link, record_dead_letter,
+    apply_report, delete_all, erase_addressees_before_level_4, mark_undelivered, may_have_delivered_link,
+    record_dead_letter,
 };
 pub(crate) use redact::{CurrentPersonalData, redact};
 
@@ -150,7 +151,7 @@ pub(crate) fn schedule_without_record(cx: &mut Context, notice: &Notice, channel
     let plan = TriggerPlan {
         subject: &notice.gift,
         purpose: Purpose::Notify,
-        topic: channel.topic(),
+        topic: channel.notification_topic(),
         due: cx.now(),
         local_time: None,
         payload: notice.encode_for_executors(),

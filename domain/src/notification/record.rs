@@ -198,7 +198,7 @@ pub(crate) fn mark_undelivered(
     let mut row: NotificationsRow = cx.get("notifications", &key)?.unwrap_or_default();
     let carried_link = |notification: &&mut Notification| {
         notification.holder_number == holder_number
-            && notification.news().delivers_gift()
+            && notification.news().is_first_link_delivery()
             && notification.status() == NotificationStatus::Sent
     };
     let mut failed_kind = None;
@@ -227,15 +227,14 @@ pub(crate) fn may_have_delivered_link(
 ) -> Result<bool, DomainError> {
     let row: NotificationsRow =
         cx.get("notifications", &keys::notifications(cx.namespace(), gift_id))?.unwrap_or_default();
-    let mut link_notifications = row
-        .notifications
-        .iter()
-        .filter(|notification| notification.holder_number == holder_number && notification.news().delivers_gift());
+    let mut link_notifications = row.notifications.iter().filter(|notification| {
+        notification.holder_number == holder_number && notification.news().is_first_link_delivery()
+    });
     Ok(link_notifications.any(|notification| notification.provider_id == provider_id && !notification.undelivered))
 }
 
 /// Removes the masked names and addresses from a gift's notifications, below feature level 4.
-pub(crate) fn erase_addressees(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
+pub(crate) fn erase_addressees_before_level_4(cx: &mut Context, gift_id: &str) -> Result<(), DomainError> {
     let key = keys::notifications(cx.namespace(), gift_id);
     let Some(mut row) = cx.get::<NotificationsRow>("notifications", &key)? else { return Ok(()) };
     for notification in &mut row.notifications {
@@ -261,7 +260,7 @@ pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Resu
     cx.abort_trigger(trigger_id)?;
     if cx.has_feature_level_4() {
         // A trigger that was completed without a result may still have its row, and so its payload.
-        cx.redact_trigger(trigger_id, Bytes::new())?;
+        cx.redact_trigger_payload(trigger_id, Bytes::new())?;
     }
     Ok(())
 }

@@ -69,7 +69,7 @@ pub(crate) fn redact(
         {
             let redacted = redact_notice(notice.clone(), current);
             has_changed |=
-                redacted != notice && cx.redact_trigger(&trigger_id, Bytes::from(redacted.encode_to_vec()))?;
+                redacted != notice && cx.redact_trigger_payload(&trigger_id, Bytes::from(redacted.encode_to_vec()))?;
         } else {
             if cx.has_trigger_ended_or_is_dead(&trigger_id)? == Some(false) || cx.is_dead_letter(&trigger_id)? {
                 notification.status = NotificationStatus::Obsolete.into();

@@ -16,9 +16,9 @@ pub(crate) fn has_no_pending_work(cx: &Context, id: &str) -> Result<bool, Domain
     let Some(payment) = get(cx, cx.namespace(), id)? else { return Ok(true) };
     // A trigger that does not exist gives `None`, so `Some(false)` means that it can still run.
     let is_queried = payment.may_still_be_captured
-        && !payment.trigger_id.is_empty()
-        && cx.has_trigger_ended_or_is_dead(&payment.trigger_id)? == Some(false);
-    Ok(!payment.awaits_result() && !payment.owes_refund() && !is_queried)
+        && !payment.confirm_or_query_trigger_id.is_empty()
+        && cx.has_trigger_ended_or_is_dead(&payment.confirm_or_query_trigger_id)? == Some(false);
+    Ok(!payment.awaits_capture_result() && !payment.owes_refund() && !is_queried)
 }
 
 /// Deletes a payment. From feature level 3 on, a captured one leaves its summary. `events` are the texts in the history
@@ -56,7 +56,7 @@ pub(crate) fn archive_and_delete<'a>(
 }
 
 /// Returns the summary of a deleted payment.
-pub fn get_archived(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
+pub fn get_archived_summary(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
     let summary: Option<Payment> = stored::read(rows, "archived payment", &keys::archived_payment(namespace, id))?;
     Ok(summary.map(|summary| Payment { id: id.to_owned(), order_id: id.to_owned(), ..summary }))
 }

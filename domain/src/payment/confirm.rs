@@ -9,7 +9,7 @@ use scheduler::lane::Class;
 use scheduler::time::Delay;
 
 use super::settle::schedule_status_query;
-use super::{PayWork, Payment, PaymentHooks, build_pay_work, find, save};
+use super::{PayWork, Payment, PaymentHooks, build_trigger_payload, find, save};
 use crate::base::context::Context;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 
@@ -22,7 +22,7 @@ pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) 
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::ConfirmPayment,
-        topic: payment.trigger_topic(triggers::PAYMENT_CONFIRM_TOPIC),
+        topic: payment.wallet_topic_or(triggers::PAYMENT_CONFIRM_TOPIC),
         due: cx.now(),
         local_time: None,
         payload: work.encode_to_vec(),
@@ -32,7 +32,7 @@ pub(super) fn schedule(cx: &mut Context, payment: &mut Payment, work: &PayWork) 
         // The arguments are the attempts, and the initial and maximum backoff in milliseconds.
         retry: triggers::retry_policy(66, 500, 10_000),
     };
-    payment.trigger_id = triggers::schedule(cx, plan)?;
+    payment.confirm_or_query_trigger_id = triggers::schedule(cx, plan)?;
     save(cx, payment)
 }
 
@@ -51,12 +51,12 @@ pub(super) fn may_confirm_again(
 /// Replaces the query with a confirmation. The payment stays UNKNOWN, because an earlier confirmation may still be in
 /// flight.
 pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(), DomainError> {
-    triggers::cancel_if_possible(cx, &payment.trigger_id)?;
+    triggers::cancel_if_possible(cx, &payment.confirm_or_query_trigger_id)?;
     payment.is_confirmation_repeated = true;
     // Reset the count, because the pause before a query doubles with it. After six failures, the pause would outlast
     // the authorization.
     payment.status_query_count = 1;
-    let mut work = build_pay_work(cx.namespace(), payment);
+    let mut work = build_trigger_payload(cx.namespace(), payment);
     // With the earlier idempotency key, the provider would replay its error. A new key is safe, because the provider
     // captures a payment only once, whatever the key.
     work.idempotency_key = format!("{}/{}", work.idempotency_key, cx.generation().number());
@@ -65,10 +65,10 @@ pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(
 
 /// Replaces a repeated confirmation with a query, because the payment is no longer wanted. If an executor is already
 /// calling the provider, the query finds the capture.
-pub(crate) fn abort_repeated_confirmation(cx: &mut Context, id: &str) -> Result<(), DomainError> {
+pub(crate) fn replace_reconfirmation_with_query(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let mut payment = find(cx, id)?;
     if payment.is_confirmation_repeated && payment.has_trigger_for(Purpose::ConfirmPayment) {
-        cx.abort_trigger(&payment.trigger_id)?;
+        cx.abort_trigger(&payment.confirm_or_query_trigger_id)?;
         schedule_status_query(cx, &mut payment)?;
     }
     Ok(())

@@ -4,7 +4,7 @@
 use scheduler::domain::DomainError;
 
 use super::refund::handle_refund_dead_letter;
-use super::settle::{mark_unknown, schedule_status_query};
+use super::settle::{mark_result_unknown, schedule_status_query};
 use super::{Payment, PaymentHooks, RefundState};
 use crate::base::context::Context;
 use crate::base::triggers::Purpose;
@@ -18,16 +18,17 @@ pub(crate) fn handle_dead_letter(
     purpose: Purpose,
     mut payment: Payment,
 ) -> Result<(), DomainError> {
-    let payment_waits_for_trigger = payment.awaits_result() && payment.trigger_id == trigger_id;
+    let payment_waits_for_trigger =
+        payment.awaits_capture_result() && payment.confirm_or_query_trigger_id == trigger_id;
     match purpose {
         Purpose::ConfirmPayment if payment_waits_for_trigger => {
-            mark_unknown(cx, hooks, payment, "every attempt to confirm it was given up")
+            mark_result_unknown(cx, hooks, payment, "every attempt to confirm it was given up")
         }
         Purpose::QueryPayment if payment_waits_for_trigger => {
             hooks.request_review(cx, &payment.id, "the trigger that was to query was given up").map(drop)
         }
         // The payment has failed, but a late capture would have to be refunded. So keep querying.
-        Purpose::QueryPayment if payment.may_still_be_captured && payment.trigger_id == trigger_id => {
+        Purpose::QueryPayment if payment.may_still_be_captured && payment.confirm_or_query_trigger_id == trigger_id => {
             schedule_status_query(cx, &mut payment).map(drop)
         }
         Purpose::Refund if payment.refund() == RefundState::Requested => handle_refund_dead_letter(cx, hooks, payment),

@@ -39,7 +39,7 @@ pub(crate) trait PaymentHooks {
 
     /// Handles a failed payment. If `was_captured` is true, the wrong amount was captured, or it came too late, and it
     /// is being refunded.
-    fn handle_unpaid(
+    fn handle_payment_failed(
         &self,
         cx: &mut Context,
         payment: &Payment,
@@ -73,7 +73,7 @@ pub(crate) trait PaymentHooks {
 
     /// Returns whether an open payment has had no result for so long that an operator may resolve it, even if no
     /// executor ever worked on it.
-    fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
+    fn is_payment_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
 
     /// Returns the answer to an operator's request that was already applied.
     fn answer_if_duplicate(

@@ -38,7 +38,7 @@ pub fn list_possibly_unknown(
     max: usize,
 ) -> Result<Vec<Payment>, StoreError> {
     let ranges = match sale {
-        Some(sale) => vec![keys::first_field_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale)],
+        Some(sale) => vec![keys::sale_or_subject_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale)],
         None => [keys::ORDER_WITH_UNKNOWN_PAYMENT, keys::GIFT_WITH_UNKNOWN_PAYMENT, keys::GIFT_NEEDING_REVIEW]
             .map(|table| keys::namespace_range(table, namespace))
             .to_vec(),
@@ -47,8 +47,8 @@ pub fn list_possibly_unknown(
     let mut ids = BTreeSet::new();
     for (from, to) in ranges {
         rows.scan(&from, &to, &mut |key, _| {
-            let (gift_or_sale, order) = keys::text_fields(key);
-            let id = if order.is_empty() { gift_or_sale } else { subject::of_order(&gift_or_sale, &order) };
+            let (gift_or_sale, order) = keys::two_texts_after_namespace(key);
+            let id = if order.is_empty() { gift_or_sale } else { subject::id_of_order(&gift_or_sale, &order) };
             if id.as_str() > after && ids.insert(id) && ids.len() > max {
                 ids.pop_last();
             }

@@ -30,9 +30,9 @@ mod resolve;
 mod settle;
 
 pub use crate::ledger::PAYMENT_WON_MAX;
-pub use archive::get_archived;
+pub use archive::get_archived_summary;
 pub(crate) use archive::{archive_and_delete, has_no_pending_work};
-pub(crate) use confirm::abort_repeated_confirmation;
+pub(crate) use confirm::replace_reconfirmation_with_query;
 pub(crate) use dead_letters::handle_dead_letter;
 pub(crate) use hooks::{PaymentAnswer, PaymentHooks};
 pub use list::{list, list_possibly_unknown};
@@ -44,7 +44,7 @@ pub use refund::{RefundOutcome, SettleRefund};
 pub(crate) use resolve::{MANUAL_REFUND_EVENT_TEXT, resolve_payment, resolve_refund, retry_refund};
 pub use resolve::{NOTE_CHARS_MAX, OPERATOR_NAME_CHARS_MAX, ResolvePayment, ResolveRefund, RetryRefund};
 pub use settle::{Outcome, SettlePayment};
-pub(crate) use settle::{mark_overdue, settle_payment};
+pub(crate) use settle::{mark_overdue_as_unknown, settle_payment};
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
@@ -87,12 +87,12 @@ pub(crate) fn begin(
         created_generation: cx.generation().number(),
         ..Payment::default()
     };
-    let work = build_pay_work(cx.namespace(), &payment);
+    let work = build_trigger_payload(cx.namespace(), &payment);
     confirm::schedule(cx, &mut payment, &work)
 }
 
 /// Returns the payload of the triggers that confirm or query the payment.
-fn build_pay_work(namespace: &str, payment: &Payment) -> PayWork {
+fn build_trigger_payload(namespace: &str, payment: &Payment) -> PayWork {
     PayWork {
         payment: payment.id.clone(),
         provider: payment.provider.clone(),
@@ -104,13 +104,13 @@ fn build_pay_work(namespace: &str, payment: &Payment) -> PayWork {
 }
 
 /// Returns the part of an idempotency key that all work on one payment shares, and no other payment has.
-pub(crate) fn idempotency_prefix(idempotency_key: &str) -> &str {
+pub(crate) fn per_payment_idempotency_prefix(idempotency_key: &str) -> &str {
     idempotency_key.match_indices('/').nth(2).map_or(idempotency_key, |(end, _)| &idempotency_key[..end])
 }
 
 /// Returns the id under which a wallet stores the debit of this payment.
 pub fn wallet_debit_id(namespace: &str, payment: &Payment) -> String {
-    idempotency_prefix(&build_pay_work(namespace, payment).idempotency_key).to_owned()
+    per_payment_idempotency_prefix(&build_trigger_payload(namespace, payment).idempotency_key).to_owned()
 }
 
 pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
@@ -122,7 +122,10 @@ pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
 pub(crate) fn save(cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
     // Update the index of gifts' UNKNOWN payments, which exists since feature level 3; orders keep their own. Only a
     // payment with status queries has ever been UNKNOWN.
-    if payment.status_query_count > 0 && cx.has_feature_level_3() && subject::parse_order(&payment.id).is_none() {
+    if payment.status_query_count > 0
+        && cx.has_feature_level_3()
+        && subject::parse_sale_and_order(&payment.id).is_none()
+    {
         let key = keys::gift_with_unknown_payment(cx.namespace(), &payment.id);
         if payment.state() == PaymentState::Unknown { cx.put_raw(&key, &[]) } else { cx.delete(&key) }?;
     }

@@ -120,7 +120,7 @@ pub struct Payment {
     pub created_generation: u64,
     /// The trigger that confirms or queries the payment while its result is unknown.
     #[prost(string, tag = "15")]
-    pub trigger_id: String,
+    pub confirm_or_query_trigger_id: String,
     /// The reason for the refund, which the payer sees.
     #[prost(string, tag = "16")]
     pub refund_reason: String,
@@ -157,7 +157,7 @@ pub struct Payment {
 impl Payment {
     /// Returns whether the payment is made from a wallet. Only those of orders can be.
     pub fn is_from_wallet(&self) -> bool {
-        self.provider == WALLET_PROVIDER && subject::parse_order(&self.id).is_some()
+        self.provider == WALLET_PROVIDER && subject::parse_sale_and_order(&self.id).is_some()
     }
 
     /// Returns whether the payer is owed a refund that is not complete.
@@ -175,7 +175,7 @@ impl Payment {
     }
 
     /// Returns the sum of the refunds that are owed and not complete.
-    pub fn owed_refund_won(&self) -> u64 {
+    pub fn total_owed_refund_won(&self) -> u64 {
         if self.owes_refund() { self.newest_refund_won() + self.queued_refund_won } else { 0 }
     }
 
@@ -192,7 +192,7 @@ impl Payment {
         } else if (1..=now.as_millis()).contains(&self.refundable_until) {
             Some(RefundObstacle::DeadlinePassed)
         } else {
-            let is_part = self.owed_refund_won() + won < self.captured_won;
+            let is_part = self.total_owed_refund_won() + won < self.captured_won;
             (is_part && self.rejects_partial_refunds()).then_some(RefundObstacle::WholeOnly)
         }
     }
@@ -203,7 +203,7 @@ impl Payment {
     /// money. A wallet would pay out both refunds.
     pub fn can_merge_refunds(&self) -> bool {
         let has_failed_part = self.refund() == RefundState::Failed && self.partial_refund_number != 0;
-        has_failed_part && self.owed_refund_won() == self.captured_won && !self.is_from_wallet()
+        has_failed_part && self.total_owed_refund_won() == self.captured_won && !self.is_from_wallet()
     }
 
     /// Returns the amount of the newest refund.
@@ -212,7 +212,7 @@ impl Payment {
     }
 
     /// Returns the topic for the payment's triggers. Nodes handle wallet payments, and executors all others.
-    pub(super) fn trigger_topic(&self, executor_topic: &'static str) -> &'static str {
+    pub(super) fn wallet_topic_or(&self, executor_topic: &'static str) -> &'static str {
         if self.is_from_wallet() { triggers::REMOTE_STEP_TOPIC } else { executor_topic }
     }
 
@@ -224,7 +224,7 @@ impl Payment {
 
     /// Returns whether its current trigger has this purpose.
     pub(super) fn has_trigger_for(&self, purpose: triggers::Purpose) -> bool {
-        triggers::parse_id(&self.trigger_id).is_some_and(|parsed_id| parsed_id.purpose == purpose)
+        triggers::parse_id(&self.confirm_or_query_trigger_id).is_some_and(|parsed_id| parsed_id.purpose == purpose)
     }
 
     /// Returns whether it waits for the result of its first confirmation. That includes one that is UNKNOWN only
@@ -235,7 +235,7 @@ impl Payment {
     }
 
     /// Returns whether it is still unknown if the money was captured.
-    pub fn awaits_result(&self) -> bool {
+    pub fn awaits_capture_result(&self) -> bool {
         matches!(self.state(), PaymentState::InProgress | PaymentState::Unknown)
     }
 }

@@ -134,7 +134,7 @@ fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: Str
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::Refund,
-        topic: payment.trigger_topic(topic),
+        topic: payment.wallet_topic_or(topic),
         due: cx.now(),
         local_time: None,
         payload: work.encode_to_vec(),

@@ -87,7 +87,8 @@ pub(crate) fn resolve_payment<O: PaymentHooks>(
     // While status queries still run, what the operator saw a moment ago may be out of date. So the payment must be in
     // manual review, or stalled: without a result for so long that no executor seems to work on it.
     let needs_review = payment.state() == PaymentState::Unknown && hooks.needs_review(cx, &payment)?;
-    let is_stalled = cx.has_feature_level_3() && payment.awaits_result() && hooks.is_stalled(cx, &payment)?;
+    let is_stalled =
+        cx.has_feature_level_3() && payment.awaits_capture_result() && hooks.is_payment_stalled(cx, &payment)?;
     if !needs_review && !is_stalled {
         let wanted = if captured { PaymentState::Done } else { PaymentState::Fail };
         return Err(Refusal::no_review_needed("payment", payment.state().name(), wanted.name()).into());
@@ -196,7 +197,7 @@ fn check_not_wallet(payment: &Payment) -> Result<(), Refusal> {
     if payment.is_from_wallet() {
         let text =
             "only the wallet can say that its money moved: retry the refund, or declare the payment not captured";
-        return Err(Refusal::with_reason("WRONG_STATE", text, []));
+        return Err(Refusal::from_public_reason("WRONG_STATE", text, []));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use scheduler::lane::Class;
 use scheduler::time::Delay;
 
 use super::{
-    Payment, PaymentAnswer, PaymentHooks, PaymentState, build_pay_work, confirm, find, request_full_refund, save,
+    Payment, PaymentAnswer, PaymentHooks, PaymentState, build_trigger_payload, confirm, find, request_full_refund, save,
 };
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -90,7 +90,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
         }
         outcome => outcome,
     };
-    let is_open = payment.awaits_result();
+    let is_open = payment.awaits_capture_result();
     if outcome == Outcome::Captured && !(1..=super::PAYMENT_WON_MAX).contains(&command.captured_won) {
         return Err(Refusal::invalid("captured_won", "1..100,000,000").into());
     }
@@ -99,7 +99,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
     }
     if is_open && matches!(outcome, Outcome::Captured | Outcome::Declined) {
         // The result is final, so no query is needed.
-        triggers::cancel_and_clear(cx, &mut payment.trigger_id)?;
+        triggers::cancel_and_clear_id(cx, &mut payment.confirm_or_query_trigger_id)?;
     }
     let record = match (is_open, outcome) {
         (true, Outcome::Captured) if command.captured_won == payment.amount_won => {
@@ -113,7 +113,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
             let refundable_until = if cx.has_feature_level_2() { command.refundable_until } else { 0 };
             Some(hooks.handle_paid(cx, &mut payment, refundable_until)?)
         }
-        // Refund a capture of the wrong amount. The `true` for `handle_unpaid` means that money was captured.
+        // Refund a capture of the wrong amount. The `true` for `handle_payment_failed` means that money was captured.
         (true, Outcome::Captured) => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             let captured = payment.captured_won;
@@ -121,19 +121,19 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
             payment.error = format!("{captured} won were captured, {requested} were asked for");
             payment.state = PaymentState::Fail.into();
             request_full_refund(cx, &mut payment, "the amount was not the price")?;
-            Some(hooks.handle_unpaid(cx, &payment, true)?)
+            Some(hooks.handle_payment_failed(cx, &payment, true)?)
         }
         // Refund a capture that comes after the payment has failed.
         (false, Outcome::Captured) if payment.state() == PaymentState::Fail && payment.captured_won == 0 => {
             record_capture(cx, &mut payment, command.captured_won, command.method, Account::InTransit)?;
             payment.may_still_be_captured = false;
             request_full_refund(cx, &mut payment, "captured after it had failed")?;
-            Some(hooks.handle_unpaid(cx, &payment, true)?)
+            Some(hooks.handle_payment_failed(cx, &payment, true)?)
         }
         (true, Outcome::Declined) => {
             payment.state = PaymentState::Fail.into();
             save(cx, &payment)?;
-            let record = hooks.handle_unpaid(cx, &payment, false)?;
+            let record = hooks.handle_payment_failed(cx, &payment, false)?;
             // An earlier confirmation may still be in flight. If it captures the money, that is refunded.
             if payment.is_confirmation_repeated {
                 payment.may_still_be_captured = true;
@@ -162,7 +162,7 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
 }
 
 /// Makes a payment UNKNOWN after its executor disappeared, possibly after calling the provider.
-pub(super) fn mark_unknown(
+pub(super) fn mark_result_unknown(
     cx: &mut Context,
     hooks: &impl PaymentHooks,
     mut payment: Payment,
@@ -174,7 +174,7 @@ pub(super) fn mark_unknown(
 
 /// Makes a payment UNKNOWN whose confirmation is overdue. It keeps its trigger, and no query starts: a query that
 /// overtook the confirmation could fail a payment that is about to succeed.
-pub(crate) fn mark_overdue(
+pub(crate) fn mark_overdue_as_unknown(
     cx: &mut Context,
     hooks: &impl PaymentHooks,
     mut payment: Payment,
@@ -223,17 +223,17 @@ pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> 
     let pause = Delay::from_secs(5_u64.saturating_mul(1 << payment.status_query_count.min(10)).min(3_600));
     payment.status_query_count = payment.status_query_count.saturating_add(1);
     // Cancel the previous query, so that a duplicate report does not start a second chain of queries.
-    triggers::cancel_and_clear(cx, &mut payment.trigger_id)?;
+    triggers::cancel_and_clear_id(cx, &mut payment.confirm_or_query_trigger_id)?;
     save(cx, payment)?;
     if payment.status_query_count > STATUS_QUERIES_MAX {
         return Ok(false);
     }
-    let payload = build_pay_work(cx.namespace(), payment).encode_to_vec();
+    let payload = build_trigger_payload(cx.namespace(), payment).encode_to_vec();
     let due = cx.now().after(pause);
     let plan = TriggerPlan {
         subject: &payment.id,
         purpose: Purpose::QueryPayment,
-        topic: payment.trigger_topic(triggers::PAYMENT_QUERY_TOPIC),
+        topic: payment.wallet_topic_or(triggers::PAYMENT_QUERY_TOPIC),
         due,
         local_time: None,
         payload,
@@ -241,7 +241,7 @@ pub(super) fn schedule_status_query(cx: &mut Context, payment: &mut Payment) -> 
         // Up to 20 attempts, with pauses that grow from a second to 10 minutes.
         retry: triggers::retry_policy(20, 1_000, 600_000),
     };
-    payment.trigger_id = triggers::schedule(cx, plan)?;
+    payment.confirm_or_query_trigger_id = triggers::schedule(cx, plan)?;
     save(cx, payment)?;
     Ok(true)
 }

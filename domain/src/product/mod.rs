@@ -141,7 +141,7 @@ pub fn check(product: &Product) -> Result<(), Refusal> {
         "at most 8 numbers of days, falling, each 1 or more and less than valid_days",
     )?;
     require(product.remind_hour <= 23, "remind_hour", "0..23")?;
-    event::check_topic("product.topic", &product.topic)
+    event::check_optional_topic("product.topic", &product.topic)
 }
 
 /// Returns the product with this id.

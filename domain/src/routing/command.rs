@@ -15,16 +15,16 @@ use crate::{gift, notification, payment, sale, shop};
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     #[prost(
-        oneof = "Kind",
+        oneof = "CommandKind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
     )]
-    pub kind: Option<Kind>,
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[expect(clippy::large_enum_variant, reason = "one at a time, decoded from an entry and consumed")]
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     /// Creates or replaces a product.
     #[prost(message, tag = "1")]
     PutProduct(PutProduct),
@@ -112,7 +112,7 @@ pub enum Kind {
 /// for.
 macro_rules! with_payment_hooks {
     ($apply:path, $cx:ident, $command:ident) => {
-        match subject::parse_order(&$command.payment) {
+        match subject::parse_sale_and_order(&$command.payment) {
             Some(_) => $apply($cx, &sale::OrderPaymentHooks, $command)?.into(),
             None => $apply($cx, &gift::GiftPaymentHooks, $command)?.into(),
         }
@@ -121,7 +121,7 @@ macro_rules! with_payment_hooks {
 
 /// Applies the length limits of the first release, which counts code points. While its nodes may apply the log, every
 /// node must reject the same commands as they do.
-fn check_level_1_lengths(kind: &Kind) -> Result<(), Refusal> {
+fn check_level_1_lengths(kind: &CommandKind) -> Result<(), Refusal> {
     let check_length = |field: &str, text: &str, max: usize| match text.chars().count() <= max {
         true => Ok(()),
         false => Err(Refusal::invalid(field, format!("at most {max} characters"))),
@@ -134,61 +134,61 @@ fn check_level_1_lengths(kind: &Kind) -> Result<(), Refusal> {
         })
     };
     match kind {
-        Kind::Reserve(command) => {
+        CommandKind::Reserve(command) => {
             check_name("sender.name", &command.sender)?;
             check_name("recipient.name", &command.recipient)?;
             check_length("message", &command.message, 500).and(check_product(&command.product))
         }
-        Kind::Edit(command) => {
+        CommandKind::Edit(command) => {
             check_name("recipient.name", &command.recipient).and(check_length("message", command.message(), 500))
         }
-        Kind::Transfer(command) => check_name("to.name", &command.to),
-        Kind::PutProduct(command) => check_product(&command.product),
-        Kind::PutShop(command) => check_length("shop.name", &command.name, 60),
+        CommandKind::Transfer(command) => check_name("to.name", &command.to),
+        CommandKind::PutProduct(command) => check_product(&command.product),
+        CommandKind::PutShop(command) => check_length("shop.name", &command.name, 60),
         _ => Ok(()),
     }
 }
 
 /// Applies a command. Its stack frame is large, so callers must not inline it.
 #[inline(never)]
-pub(crate) fn apply(cx: &mut Context, kind: Kind) -> Result<Reply, DomainError> {
+pub(crate) fn apply(cx: &mut Context, kind: CommandKind) -> Result<Reply, DomainError> {
     if !cx.has_feature_level_2() {
         check_level_1_lengths(&kind)?;
     }
     // Only the executor that sends the gift and its current recipient may see its secret URL and code.
-    let shows_secrets = matches!(kind, Kind::BeginSend(_) | Kind::Accept(_) | Kind::Transfer(_));
+    let shows_secrets = matches!(kind, CommandKind::BeginSend(_) | CommandKind::Accept(_) | CommandKind::Transfer(_));
     let log_index = cx.log_index();
     let time = cx.now().as_millis();
     let mut reply = match kind {
-        Kind::PutProduct(command) => Reply { product: Some(product::put(cx, command)?), ..Reply::default() },
-        Kind::Reserve(command) => gift::reserve(cx, command)?.into(),
-        Kind::SettlePayment(command) => with_payment_hooks!(payment::settle_payment, cx, command),
-        Kind::SettleRefund(command) => with_payment_hooks!(payment::settle_refund, cx, command),
-        Kind::Edit(command) => gift::edit(cx, command)?.into(),
-        Kind::Cancel(command) => gift::cancel(cx, command)?.into(),
-        Kind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
+        CommandKind::PutProduct(command) => Reply { product: Some(product::put(cx, command)?), ..Reply::default() },
+        CommandKind::Reserve(command) => gift::reserve(cx, command)?.into(),
+        CommandKind::SettlePayment(command) => with_payment_hooks!(payment::settle_payment, cx, command),
+        CommandKind::SettleRefund(command) => with_payment_hooks!(payment::settle_refund, cx, command),
+        CommandKind::Edit(command) => gift::edit(cx, command)?.into(),
+        CommandKind::Cancel(command) => gift::cancel(cx, command)?.into(),
+        CommandKind::BeginSend(command) => gift::begin_send(cx, command)?.into(),
         // The guard itself records the report if the gift is prepared. All other reports go to the next arm.
-        Kind::Sent(command) if gift::prepared::record_sent(cx, &command)? => Reply::default(),
-        Kind::Sent(command) => gift::record_sent(cx, command)?.into(),
-        Kind::SendLater(command) => gift::send_later(cx, command)?.into(),
-        Kind::SendUnknown(command) => gift::record_send_unknown(cx, command)?.into(),
-        Kind::ResolveSend(command) => gift::resolve_send(cx, command)?.into(),
-        Kind::Accept(command) => gift::accept(cx, command)?.into(),
-        Kind::Transfer(command) => gift::transfer(cx, command)?.into(),
-        Kind::Redeem(command) => gift::redeem(cx, command)?.into(),
-        Kind::Remind(command) => gift::remind(cx, &command)?.into(),
-        Kind::Expire(command) => gift::expire(cx, &command)?.into(),
-        Kind::ReportNotification(command) => gift::apply_notification_result(cx, command)?.into(),
-        Kind::PutShop(command) => Reply { shop: Some(shop::put(cx, command)?), ..Reply::default() },
-        Kind::AddTerminal(command) => shop::add_terminal(cx, command)?.into(),
-        Kind::RevokeTerminal(command) => shop::revoke_terminal(cx, command)?.into(),
-        Kind::CountTerminalAttempt(command) => shop::count_attempt(cx, command)?.into(),
-        Kind::ForgetTerminalAttempt(command) => shop::forget_attempt(cx, command)?.into(),
-        Kind::UnlockTerminal(command) => shop::unlock(cx, command)?.into(),
-        Kind::ResolvePayment(command) => with_payment_hooks!(payment::resolve_payment, cx, command),
-        Kind::ResolveRefund(command) => with_payment_hooks!(payment::resolve_refund, cx, command),
-        Kind::RetryRefund(command) => with_payment_hooks!(payment::retry_refund, cx, command),
-        Kind::Business(command) => {
+        CommandKind::Sent(command) if gift::prepared::try_record_first_send(cx, &command)? => Reply::default(),
+        CommandKind::Sent(command) => gift::record_sent(cx, command)?.into(),
+        CommandKind::SendLater(command) => gift::send_later(cx, command)?.into(),
+        CommandKind::SendUnknown(command) => gift::record_send_unknown(cx, command)?.into(),
+        CommandKind::ResolveSend(command) => gift::resolve_send(cx, command)?.into(),
+        CommandKind::Accept(command) => gift::accept(cx, command)?.into(),
+        CommandKind::Transfer(command) => gift::transfer(cx, command)?.into(),
+        CommandKind::Redeem(command) => gift::redeem(cx, command)?.into(),
+        CommandKind::Remind(command) => gift::remind(cx, &command)?.into(),
+        CommandKind::Expire(command) => gift::expire(cx, &command)?.into(),
+        CommandKind::ReportNotification(command) => gift::apply_notification_result(cx, command)?.into(),
+        CommandKind::PutShop(command) => Reply { shop: Some(shop::put(cx, command)?), ..Reply::default() },
+        CommandKind::AddTerminal(command) => shop::add_terminal(cx, command)?.into(),
+        CommandKind::RevokeTerminal(command) => shop::revoke_terminal(cx, command)?.into(),
+        CommandKind::CountTerminalAttempt(command) => shop::count_attempt(cx, command)?.into(),
+        CommandKind::ForgetTerminalAttempt(command) => shop::forget_attempt(cx, command)?.into(),
+        CommandKind::UnlockTerminal(command) => shop::unlock(cx, command)?.into(),
+        CommandKind::ResolvePayment(command) => with_payment_hooks!(payment::resolve_payment, cx, command),
+        CommandKind::ResolveRefund(command) => with_payment_hooks!(payment::resolve_refund, cx, command),
+        CommandKind::RetryRefund(command) => with_payment_hooks!(payment::retry_refund, cx, command),
+        CommandKind::Business(command) => {
             registry::apply(cx, command)?.map(|business_answer| Reply { business_answer, ..Reply::default() }).into()
         }
     };
@@ -217,14 +217,20 @@ mod tests {
         let remind = gift::Remind { gift_id: "g".into(), reminder_index: 3 };
         let expire = gift::Expire { gift_id: "g".into() };
         let logged = |kind| Command { kind: Some(kind) }.encode_to_vec();
-        assert_eq!(stored::encode_command(gift::Remind::COMMAND_FIELD_NUMBER, &remind), logged(Kind::Remind(remind)));
-        assert_eq!(stored::encode_command(gift::Expire::COMMAND_FIELD_NUMBER, &expire), logged(Kind::Expire(expire)));
+        assert_eq!(
+            stored::encode_command(gift::Remind::COMMAND_FIELD_NUMBER, &remind),
+            logged(CommandKind::Remind(remind))
+        );
+        assert_eq!(
+            stored::encode_command(gift::Expire::COMMAND_FIELD_NUMBER, &expire),
+            logged(CommandKind::Expire(expire))
+        );
         let settle = payment::SettlePayment::default();
         let own = business::BusinessCommand { business: 1, command: "c".into() };
         assert_eq!(
             stored::encode_command(payment::SettlePayment::COMMAND_FIELD_NUMBER, &settle),
-            logged(Kind::SettlePayment(settle))
+            logged(CommandKind::SettlePayment(settle))
         );
-        assert_eq!(own.to_log_command(), logged(Kind::Business(own)));
+        assert_eq!(own.encode_as_log_command(), logged(CommandKind::Business(own)));
     }
 }

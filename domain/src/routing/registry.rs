@@ -14,7 +14,7 @@ macro_rules! businesses {
     ($($business:ty),+ $(,)?) => {
         pub(crate) fn apply(cx: &mut Context, envelope: BusinessCommand) -> Result<CommandOutcome<Bytes>, DomainError> {
             match envelope.business {
-                $(<$business>::NUMBER => decode_and_apply::<$business>(cx, envelope.command),)+
+                $(<$business>::ID_IN_LOG => decode_and_apply::<$business>(cx, envelope.command),)+
                 number => Err(DomainError::Halt(format!("a command of business {number}, which this build does not know"))),
             }
         }
@@ -22,33 +22,33 @@ macro_rules! businesses {
         /// Passes the keys that the command will read to `prefetch_key`.
         pub(crate) fn visit_keys_to_read(envelope: &BusinessCommand, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
             match envelope.business {
-                $(<$business>::NUMBER => visit_keys_of_business::<$business>(envelope, namespace, prefetch_key),)+
+                $(<$business>::ID_IN_LOG => visit_keys_of_business::<$business>(envelope, namespace, prefetch_key),)+
                 _ => {}
             }
         }
 
         #[cfg(test)]
-        const NUMBERS: &[u32] = &[$(<$business>::NUMBER),+];
+        const IDS_IN_LOG: &[u32] = &[$(<$business>::ID_IN_LOG),+];
     };
 }
 
 businesses!(
-    sale::Sales,
-    wallet::Wallets,
-    users::Users,
-    audit::Audit,
-    recovery::Recovery,
-    debounce::Debounces,
+    sale::SaleBusiness,
+    wallet::WalletBusiness,
+    users::UserBusiness,
+    audit::AuditBusiness,
+    recovery::BackupRestoreBusiness,
+    debounce::DebounceBusiness,
     series::SeriesBusiness,
-    calendar::Calendars,
+    calendar::CalendarBusiness,
     gift::GiftPrivacyBusiness,
-    gift::TimeZoneMoves,
-    gift::IndexBackfill,
-    gift::Level4Cleanup,
+    gift::TimeZoneMoveBusiness,
+    gift::IndexBackfillBusiness,
+    gift::Level4CleanupBusiness,
     gift::prepared::PreparedGiftBusiness,
     gift::GiftSupportBusiness,
-    gift::GiftReturns,
-    shifts::Shifts
+    gift::UndoRedemptionBusiness,
+    shifts::ShiftBusiness
 );
 
 fn decode_and_apply<B: Business>(cx: &mut Context, command: Bytes) -> Result<CommandOutcome<Bytes>, DomainError> {
@@ -56,13 +56,13 @@ fn decode_and_apply<B: Business>(cx: &mut Context, command: Bytes) -> Result<Com
         return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
     }
     let command = B::Command::decode(command).map_err(|error| {
-        DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::NUMBER))
+        DomainError::Halt(format!("a command of business {} cannot be decoded: {error}", B::ID_IN_LOG))
     })?;
     let mut outcome = B::apply(cx, command)?.map(|answer| answer.encode_to_vec().into());
     // The answer to a duplicate request may already name the log entry of the original.
     if outcome.log_index == 0 {
         outcome.log_index = cx.log_index();
-        outcome.time = cx.now().as_millis();
+        outcome.decided_at_ms = cx.now().as_millis();
     }
     Ok(outcome)
 }
@@ -84,8 +84,8 @@ mod tests {
 
     #[test]
     fn every_business_has_a_number_of_its_own() {
-        let distinct: std::collections::BTreeSet<u32> = NUMBERS.iter().copied().collect();
-        assert_eq!(distinct.len(), NUMBERS.len());
+        let distinct: std::collections::BTreeSet<u32> = IDS_IN_LOG.iter().copied().collect();
+        assert_eq!(distinct.len(), IDS_IN_LOG.len());
         assert!(!distinct.contains(&0), "what has no number would be taken for it");
     }
 }

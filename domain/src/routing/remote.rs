@@ -10,9 +10,9 @@ use prost::Message;
 use crate::base::business::BusinessCommand;
 use crate::base::triggers::{self, Purpose};
 use crate::payment::{self, Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
-use crate::routing::command::Kind;
+use crate::routing::command::CommandKind;
 use crate::routing::reply::Reply;
-use crate::wallet::{self, Wallets};
+use crate::wallet::{self, WalletBusiness};
 
 /// A request to another partition. At present it always debits or refunds a user's wallet.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,10 +26,10 @@ impl Step {
             Purpose::ConfirmPayment | Purpose::QueryPayment => {
                 let work = PayWork::decode(payload).ok()?;
                 wallet::Command {
-                    kind: wallet::Kind::Debit.into(),
+                    kind: wallet::MovementKind::Debit.into(),
                     // The payment key of a wallet payment is the user's id.
                     user: work.payment_key,
-                    id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
+                    deduplication_id: payment::per_payment_idempotency_prefix(&work.idempotency_key).to_owned(),
                     refund_number: 0,
                     reference: work.payment,
                     won: work.amount_won,
@@ -38,9 +38,9 @@ impl Step {
             Purpose::Refund => {
                 let work = RefundWork::decode(payload).ok()?;
                 wallet::Command {
-                    kind: wallet::Kind::Refund.into(),
+                    kind: wallet::MovementKind::Refund.into(),
                     user: work.payment_key,
-                    id: payment::idempotency_prefix(&work.idempotency_key).to_owned(),
+                    deduplication_id: payment::per_payment_idempotency_prefix(&work.idempotency_key).to_owned(),
                     refund_number: work.part,
                     reference: work.payment,
                     won: work.amount_won,
@@ -57,29 +57,34 @@ impl Step {
     }
 
     /// Returns the command for the target partition.
-    pub fn target_command(&self) -> Kind {
-        Kind::Business(BusinessCommand::wrap::<Wallets>(&self.0))
+    pub fn target_command(&self) -> CommandKind {
+        CommandKind::Business(BusinessCommand::wrap::<WalletBusiness>(&self.0))
     }
 
     /// Converts the target's reply into the command that completes the trigger here. To *settle* a payment or refund is
     /// to record its result. Fails if the reply is not one to this step.
-    pub fn completion_command(&self, reply: Reply) -> Result<Kind, prost::DecodeError> {
-        let movement = reply.decode_business_answer::<Wallets>()?.answer.movement;
+    pub fn completion_command(&self, reply: Reply) -> Result<CommandKind, prost::DecodeError> {
+        let movement = reply.decode_business_answer::<WalletBusiness>()?.answer.movement;
         let payment = self.0.reference.clone();
-        Ok(if self.0.kind() == wallet::Kind::Refund {
+        Ok(if self.0.kind() == wallet::MovementKind::Refund {
             let outcome = RefundOutcome::Done.into();
-            Kind::SettleRefund(SettleRefund { payment, outcome, part: self.0.refund_number, error: String::new() })
-        } else if movement.refused {
+            CommandKind::SettleRefund(SettleRefund {
+                payment,
+                outcome,
+                part: self.0.refund_number,
+                error: String::new(),
+            })
+        } else if movement.is_rejected_for_low_balance {
             let error =
                 format!("INSUFFICIENT_BALANCE: the wallet has {} of {} won", movement.balance_won, movement.won);
-            Kind::SettlePayment(SettlePayment {
+            CommandKind::SettlePayment(SettlePayment {
                 payment,
                 outcome: Outcome::Declined.into(),
                 error,
                 ..SettlePayment::default()
             })
         } else {
-            Kind::SettlePayment(SettlePayment {
+            CommandKind::SettlePayment(SettlePayment {
                 payment,
                 outcome: Outcome::Captured.into(),
                 captured_won: movement.won,

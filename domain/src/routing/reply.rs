@@ -53,7 +53,7 @@ impl Reply {
     /// Decodes the answer of the business `B`. This can fail if another business or an incompatible build answered.
     pub fn decode_business_answer<B: Business>(self) -> Result<CommandOutcome<B::Answer>, prost::DecodeError> {
         let answer = B::Answer::decode(self.business_answer)?;
-        Ok(CommandOutcome { answer, replayed: self.replayed, log_index: self.log_index, time: self.time })
+        Ok(CommandOutcome { answer, replayed: self.replayed, log_index: self.log_index, decided_at_ms: self.time })
     }
 }
 
@@ -72,13 +72,13 @@ struct BusinessReply {
 
 /// Encodes the answer of a [`Business`] as a [`Reply`].
 pub(crate) fn encode_business_reply(
-    CommandOutcome { answer, replayed, log_index, time }: CommandOutcome<Bytes>,
+    CommandOutcome { answer, replayed, log_index, decided_at_ms: time }: CommandOutcome<Bytes>,
 ) -> Vec<u8> {
     BusinessReply { replayed, log_index, time, business_answer: answer }.encode_to_vec()
 }
 
 impl<A: Into<Reply>> From<CommandOutcome<A>> for Reply {
-    fn from(CommandOutcome { answer, replayed, log_index, time }: CommandOutcome<A>) -> Reply {
+    fn from(CommandOutcome { answer, replayed, log_index, decided_at_ms: time }: CommandOutcome<A>) -> Reply {
         Reply { replayed, log_index, time, ..answer.into() }
     }
 }

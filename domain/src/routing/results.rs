@@ -9,12 +9,12 @@ use crate::base::subject;
 use crate::base::triggers::{self, Purpose};
 use crate::notification::NotificationReport;
 use crate::payment::Outcome;
-use crate::routing::command::{Command, Kind};
+use crate::routing::command::{Command, CommandKind};
 use crate::{BusinessCommand, sale};
 
 /// Returns the command for a trigger's result. The result must be about the same gift or order as the trigger. The
 /// error describes what was expected.
-pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, String> {
+pub fn validate_for_trigger(trigger_id: &str, result: CommandKind) -> Result<CommandKind, String> {
     let Some(parsed_id) = triggers::parse_id(trigger_id) else {
         return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
@@ -29,10 +29,10 @@ pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, Stri
     }
     match result {
         // The trigger's id identifies the notification.
-        Kind::ReportNotification(report) if parsed_id.purpose == Purpose::Notify => {
-            Ok(Kind::ReportNotification(NotificationReport { trigger_number: parsed_id.number, ..report }))
+        CommandKind::ReportNotification(report) if parsed_id.purpose == Purpose::Notify => {
+            Ok(CommandKind::ReportNotification(NotificationReport { trigger_number: parsed_id.number, ..report }))
         }
-        Kind::ReportNotification(_) => {
+        CommandKind::ReportNotification(_) => {
             Err("expected a result other than bosingak.notification.v1.Told, which is only for notifications"
                 .to_owned())
         }
@@ -44,12 +44,13 @@ pub fn validate_for_trigger(trigger_id: &str, result: Kind) -> Result<Kind, Stri
 ///
 /// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
 /// other executor has received the trigger, since that one may have reached the provider.
-pub fn to_work_result(trigger_id: &str, result: Kind) -> Result<WorkResult, String> {
+pub fn to_work_result(trigger_id: &str, result: CommandKind) -> Result<WorkResult, String> {
     let kind = validate_for_trigger(trigger_id, result)?;
-    let was_not_reached = matches!(&kind, Kind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
+    let was_not_reached =
+        matches!(&kind, CommandKind::SettlePayment(settle) if settle.outcome() == Outcome::NotReached);
     let business_command = Command { kind: Some(kind) }.encode_to_vec().into();
     Ok(if was_not_reached {
-        WorkResult::EndedWithoutEffect { business: business_command }
+        WorkResult::EndedWithoutEffect { business_command }
     } else {
         WorkResult::success(business_command)
     })
@@ -62,16 +63,17 @@ pub fn convert_if_order_approval(trigger_id: &str, work_result: WorkResult) -> W
     else {
         return work_result;
     };
-    let Some((sale, order)) = subject::parse_order(&parsed_id.subject) else { return work_result };
+    let Some((sale, order)) = subject::parse_sale_and_order(&parsed_id.subject) else { return work_result };
     let (approved, reason) = match work_result {
         WorkResult::Success { .. } => (true, String::new()),
         WorkResult::Fail { error } => (false, error),
         other => return other,
     };
     let decision = sale::DecideOrder { sale: sale.to_owned(), order: order.to_owned(), approved, reason };
-    let envelope =
-        BusinessCommand::wrap::<sale::Sales>(&sale::Command { kind: Some(sale::Kind::DecideOrder(decision)) });
-    WorkResult::success(Command { kind: Some(Kind::Business(envelope)) }.encode_to_vec().into())
+    let envelope = BusinessCommand::wrap::<sale::SaleBusiness>(&sale::Command {
+        kind: Some(sale::CommandKind::DecideOrder(decision)),
+    });
+    WorkResult::success(Command { kind: Some(CommandKind::Business(envelope)) }.encode_to_vec().into())
 }
 
 /// Returns whether a trigger must be completed with a result, because its gift or order would otherwise wait forever. A
@@ -82,16 +84,16 @@ pub fn is_result_required(trigger_id: &str) -> bool {
 }
 
 /// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
-fn gift_or_order_id(result: &Kind) -> Option<&str> {
+fn gift_or_order_id(result: &CommandKind) -> Option<&str> {
     Some(match result {
         // A payment has the id of its subject.
-        Kind::SettlePayment(command) => &command.payment,
-        Kind::SettleRefund(command) => &command.payment,
-        Kind::Sent(command) => &command.gift,
-        Kind::SendLater(command) => &command.gift,
-        Kind::SendUnknown(command) => &command.gift,
-        Kind::ResolveSend(command) => &command.gift,
-        Kind::ReportNotification(command) => &command.gift,
+        CommandKind::SettlePayment(command) => &command.payment,
+        CommandKind::SettleRefund(command) => &command.payment,
+        CommandKind::Sent(command) => &command.gift,
+        CommandKind::SendLater(command) => &command.gift,
+        CommandKind::SendUnknown(command) => &command.gift,
+        CommandKind::ResolveSend(command) => &command.gift,
+        CommandKind::ReportNotification(command) => &command.gift,
         _ => return None,
     })
 }
@@ -107,19 +109,19 @@ mod tests {
         let news = triggers::id("g", Purpose::Notify, 7);
         let send = triggers::id("g", Purpose::Send, 8);
         let told = |number| {
-            Kind::ReportNotification(NotificationReport {
+            CommandKind::ReportNotification(NotificationReport {
                 gift: "g".into(),
                 trigger_number: number,
                 ..NotificationReport::default()
             })
         };
-        let sent = |gift: &str| Kind::Sent(ReportSent { gift: gift.into(), ..ReportSent::default() });
+        let sent = |gift: &str| CommandKind::Sent(ReportSent { gift: gift.into(), ..ReportSent::default() });
         assert_eq!(validate_for_trigger(&news, told(0)), Ok(told(7)));
         assert_eq!(validate_for_trigger(&send, sent("g")), Ok(sent("g")));
         for (trigger, result, expected) in [
             (&send, told(8), "only for notifications"),
             (&send, sent("h"), "about \"g\", got one about \"h\""),
-            (&send, Kind::Cancel(Cancel { gift_id: "g".into(), ..Cancel::default() }), "another command"),
+            (&send, CommandKind::Cancel(Cancel { gift_id: "g".into(), ..Cancel::default() }), "another command"),
             (&triggers::id("g", Purpose::GiftOrSaleEvent, 9), sent("g"), "an event cannot change its gift"),
             (&"mine".to_owned(), sent("g"), "expected no result"),
         ] {

@@ -2,7 +2,7 @@
 
 use scheduler::time::Timestamp;
 
-use super::command::ItemStock;
+use super::command::ItemWithCounts;
 use super::record::{Sale, State};
 
 /// Whether an item can be ordered, or why not. The order of the variants matters: a sale has the lowest availability of
@@ -22,7 +22,7 @@ pub enum Availability {
     Closed,
 }
 
-impl ItemStock {
+impl ItemWithCounts {
     /// Returns whether a unit can be ordered at `now`. The waiting line and the limit per user are not considered.
     pub fn availability(&self, sale: &Sale, now: Timestamp) -> Availability {
         match (sale.state(now), &self.item) {

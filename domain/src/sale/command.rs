@@ -10,21 +10,21 @@ use super::ordering::order_record::Order;
 use super::ordering::tally::Tally;
 use super::record::{Item, ItemCounts, Sale};
 use super::waiting_line::line_record::{LineCounters, Place};
-use crate::base::secret::Secret;
+use crate::base::secret::HashedAndEncryptedSecret;
 use crate::payment::PaymentAuthorization;
-use crate::redemption::ShopKey;
+use crate::redemption::ShopApiKey;
 
 /// One command. If `kind` is `None` after decoding, this build does not know the kind.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
-    pub kind: Option<Kind>,
+    #[prost(oneof = "CommandKind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 #[expect(clippy::large_enum_variant, reason = "a command lives only while it is encoded or applied")]
-pub enum Kind {
+pub enum CommandKind {
     /// Creates or changes a sale.
     #[prost(message, tag = "1")]
     Put(PutSale),
@@ -133,7 +133,7 @@ pub struct PlaceOrder {
     /// The generated voucher codes, one for each unit. Ignored if the order has a price, because [`PayOrder`] then
     /// brings them.
     #[prost(message, repeated, tag = "6")]
-    pub codes: Vec<Secret>,
+    pub codes: Vec<HashedAndEncryptedSecret>,
     /// One for each unit, if the item has named seats.
     #[prost(string, repeated, tag = "7")]
     pub seats: Vec<String>,
@@ -155,7 +155,7 @@ pub struct PayOrder {
     pub payment: Option<PaymentAuthorization>,
     /// The generated voucher codes, one for each unit.
     #[prost(message, repeated, tag = "4")]
-    pub codes: Vec<Secret>,
+    pub codes: Vec<HashedAndEncryptedSecret>,
 }
 
 /// Cancels an order, or some of its units.
@@ -165,8 +165,8 @@ pub struct CancelOrder {
     pub sale: String,
     #[prost(string, tag = "2")]
     pub order: String,
-    /// The number of units to cancel: unused ones first, from the last. If this, `seats` and `vouchers` are all empty,
-    /// all remaining units are cancelled.
+    /// The number of units to cancel: unused ones first, from the last. If this, `seats` and `voucher_numbers` are all
+    /// empty, all remaining units are cancelled.
     #[prost(uint32, tag = "3")]
     pub units: u32,
     /// The seats to cancel.
@@ -174,7 +174,7 @@ pub struct CancelOrder {
     pub seats: Vec<String>,
     /// The vouchers to cancel, counted from 1.
     #[prost(uint32, repeated, tag = "5")]
-    pub vouchers: Vec<u32>,
+    pub voucher_numbers: Vec<u32>,
     /// Refunds the whole price, regardless of the terms and of any use.
     #[prost(bool, tag = "6")]
     pub in_full: bool,
@@ -242,7 +242,7 @@ pub struct Housekeeping {
     pub sale: String,
     /// The version of the sale when this was scheduled.
     #[prost(uint64, tag = "2")]
-    pub version: u64,
+    pub sale_version: u64,
     /// The last user whose place was deleted.
     #[prost(string, tag = "3")]
     pub after_user: String,
@@ -271,7 +271,7 @@ pub struct UseVoucher {
     pub key_id: String,
     /// Present if that API key has the role `shop`.
     #[prost(message, optional, tag = "6")]
-    pub shop_key: Option<ShopKey>,
+    pub shop_key: Option<ShopApiKey>,
     /// The expected sale; empty: any.
     #[prost(string, tag = "7")]
     pub expected_sale_id: String,
@@ -294,7 +294,7 @@ pub struct ReturnVoucher {
     pub use_request_id: Bytes,
     /// Present if the caller's API key has the role `shop`.
     #[prost(message, optional, tag = "3")]
-    pub shop_key: Option<ShopKey>,
+    pub shop_key: Option<ShopApiKey>,
     /// The number of the use, instead of `use_request_id`; 0: none.
     #[prost(uint32, tag = "4")]
     pub use_number: u32,
@@ -325,7 +325,7 @@ pub struct RefundOrder {
     pub won: u64,
     /// The gift card to take it from, counted from 1; 0: the only one, or none.
     #[prost(uint32, tag = "4")]
-    pub voucher: u32,
+    pub voucher_number: u32,
     /// The request id, of 16 bytes.
     #[prost(bytes = "bytes", tag = "5")]
     pub request_id: Bytes,
@@ -340,7 +340,7 @@ pub struct ExtendVoucher {
     pub order: String,
     /// The vouchers, counted from 1; empty: all that are neither used up nor revoked.
     #[prost(uint32, repeated, tag = "3")]
-    pub vouchers: Vec<u32>,
+    pub voucher_numbers: Vec<u32>,
     /// The new expiry.
     #[prost(uint64, tag = "4")]
     pub valid_until: u64,
@@ -355,13 +355,13 @@ pub struct ReissueVoucher {
     pub order: String,
     /// The voucher, counted from 1; 0: the only one.
     #[prost(uint32, tag = "3")]
-    pub voucher: u32,
+    pub voucher_number: u32,
     /// The new holder; empty: the present one.
     #[prost(string, tag = "4")]
-    pub user: String,
+    pub new_holder: String,
     /// The generated code.
     #[prost(message, optional, tag = "5")]
-    pub code: Option<Secret>,
+    pub code: Option<HashedAndEncryptedSecret>,
     /// The request id, of 16 bytes.
     #[prost(bytes = "bytes", tag = "6")]
     pub request_id: Bytes,
@@ -374,7 +374,7 @@ pub struct Answer {
     pub sale: Option<Sale>,
     /// The sale's items, in the order of their ids.
     #[prost(message, repeated, tag = "2")]
-    pub items: Vec<ItemStock>,
+    pub items: Vec<ItemWithCounts>,
     #[prost(message, optional, tag = "3")]
     pub order: Option<Order>,
     /// The index of the voucher in the order.
@@ -385,7 +385,7 @@ pub struct Answer {
     pub item: Option<Item>,
     /// The counters of the sale's line.
     #[prost(message, optional, tag = "6")]
-    pub line: Option<LineCounters>,
+    pub line_counters: Option<LineCounters>,
     /// The user's place in the line.
     #[prost(message, optional, tag = "7")]
     pub place: Option<Place>,
@@ -402,7 +402,7 @@ impl Answer {
 
 /// An item with its counters.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct ItemStock {
+pub struct ItemWithCounts {
     #[prost(message, optional, tag = "1")]
     pub item: Option<Item>,
     #[prost(message, optional, tag = "2")]
@@ -412,7 +412,7 @@ pub struct ItemStock {
     pub taken_by_other_price_classes: u32,
 }
 
-impl ItemStock {
+impl ItemWithCounts {
     /// Returns the units that are neither held nor sold.
     pub fn free_units(&self) -> u32 {
         let stock = self.item.as_ref().map_or(0, |item| item.stock);

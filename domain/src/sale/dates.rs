@@ -17,14 +17,14 @@
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
-use super::command::ItemStock;
+use super::command::ItemWithCounts;
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Item;
 use crate::base::context::Context;
 use crate::base::event::{self, SellerEvent};
 use crate::base::triggers::Purpose;
 use crate::base::{keys, subject};
-use crate::ledger::Day;
+use crate::ledger::KoreanDay;
 
 /// The most former dates of an item. Beyond it the oldest two are merged, in favour of their buyers.
 const FORMER_DATES_MAX: usize = 16;
@@ -55,7 +55,7 @@ pub struct FormerDates {
     /// If these dates were a mistake, orders up to this number were placed before it, and do not keep them. Otherwise
     /// 0.
     #[prost(uint64, tag = "7")]
-    pub last_excluded_order: u64,
+    pub last_order_before_mistake: u64,
 }
 
 impl FormerDates {
@@ -63,7 +63,7 @@ impl FormerDates {
     fn voucher_expiry(&self, issued_at: Timestamp) -> u64 {
         match self.valid_days {
             0 => self.fixed_expiry,
-            days => self.fixed_expiry.max(Day(Day::containing(issued_at).0 + days + 1).start().as_millis()),
+            days => self.fixed_expiry.max(KoreanDay(KoreanDay::containing(issued_at).0 + days + 1).start().as_millis()),
         }
     }
 }
@@ -71,19 +71,22 @@ impl FormerDates {
 impl Item {
     /// Returns its former dates, if this version of the sale has replaced them for tickets that were sold or held.
     pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
-        self.former_dates.last().filter(|former| self.dates_changed && former.replaced_by_version == version)
+        self.former_dates
+            .last()
+            .filter(|former| self.ticket_dates_ever_changed && former.replaced_by_version == version)
     }
 
     /// Returns the expiry of a voucher that is issued at this time: the latest under all dates that the item has had
     /// since the order was placed.
-    pub(super) fn latest_voucher_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
+    pub(super) fn most_generous_voucher_expiry(&self, order: &Order, issued_at: Timestamp) -> u64 {
         let former = self.former_dates_of(order).map(|former| former.voucher_expiry(issued_at));
         former.fold(self.voucher_expiry(issued_at), u64::max)
     }
 
     fn former_dates_of(&self, order: &Order) -> impl Iterator<Item = &FormerDates> {
-        let covers =
-            |former: &&FormerDates| (former.last_excluded_order + 1..=former.last_order_number).contains(&order.number);
+        let covers = |former: &&FormerDates| {
+            (former.last_order_before_mistake + 1..=former.last_order_number).contains(&order.number)
+        };
         self.former_dates.iter().filter(covers)
     }
 
@@ -98,18 +101,19 @@ impl Item {
 
 /// Sets the fields of an item that record changes of its dates. `old` is the stored item, and `version` is the version
 /// that the sale is about to get.
-pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Item, version: u64) {
-    new.dates_changed = false;
+pub(super) fn set_date_change_fields(cx: &Context, old: Option<&ItemWithCounts>, new: &mut Item, version: u64) {
+    new.ticket_dates_ever_changed = false;
     new.former_dates = Vec::new();
-    let Some(ItemStock { item: Some(old), counts: Some(counts), .. }) = old else { return };
+    let Some(ItemWithCounts { item: Some(old), counts: Some(counts), .. }) = old else { return };
     let dates = |item: &Item| (item.starts_at, item.valid_until, item.valid_days);
     let have_dates_changed = dates(old) != dates(new);
-    let has_tickets = counts.orders > 0 && (old.is_ticket() || new.is_ticket());
-    new.dates_changed = cx.has_feature_level_3() && (old.dates_changed || has_tickets && have_dates_changed);
+    let has_tickets = counts.orders_placed > 0 && (old.is_ticket() || new.is_ticket());
+    new.ticket_dates_ever_changed =
+        cx.has_feature_level_3() && (old.ticket_dates_ever_changed || has_tickets && have_dates_changed);
     new.former_dates.clone_from(&old.former_dates);
     // Coupons and gift cards take their expiry from the item only once, when their order completes. So a change affects
     // only the units that pending orders hold.
-    let affected_units = if new.dates_changed { counts.sold_or_held_units() } else { counts.held };
+    let affected_units = if new.ticket_dates_ever_changed { counts.sold_or_held_units() } else { counts.held_units };
     if !cx.has_feature_level_4() || !have_dates_changed || affected_units == 0 {
         return;
     }
@@ -117,18 +121,18 @@ pub(super) fn record_change(cx: &Context, old: Option<&ItemStock>, new: &mut Ite
     let former = &mut new.former_dates;
     // Drop the mistaken dates under which nothing was ordered. Otherwise the merge below could give them to other
     // orders.
-    former.retain(|dates| dates.last_excluded_order < dates.last_order_number);
+    former.retain(|dates| dates.last_order_before_mistake < dates.last_order_number);
     if former.len() >= FORMER_DATES_MAX {
         merge_oldest_two(former);
     }
     former.push(FormerDates {
         replaced_by_version: version,
-        last_order_number: counts.orders,
+        last_order_number: counts.orders_placed,
         starts_at: old.starts_at,
         fixed_expiry: old.voucher_expiry(Timestamp::MIN),
         valid_days: old.valid_days,
         replaced_at: if cx.has_feature_level_5() { cx.now().as_millis() } else { 0 },
-        last_excluded_order,
+        last_order_before_mistake: last_excluded_order,
     });
 }
 
@@ -139,40 +143,42 @@ fn merge_oldest_two(former: &mut Vec<FormerDates>) {
     next.starts_at = next.starts_at.max(oldest.starts_at);
     next.fixed_expiry = next.fixed_expiry.max(oldest.fixed_expiry);
     next.valid_days = next.valid_days.max(oldest.valid_days);
-    next.last_excluded_order = next.last_excluded_order.min(oldest.last_excluded_order);
+    next.last_order_before_mistake = next.last_order_before_mistake.min(oldest.last_order_before_mistake);
 }
 
 /// Gives an order of tickets the dates of their item. The start decides the refund deadlines and the expiry.
 pub(super) fn apply_item_dates(item: &Item, order: &mut Order) {
-    let stored_start = order.terms.as_ref().map_or(0, |terms| terms.starts_at);
+    let stored_start = order.refund_terms.as_ref().map_or(0, |terms| terms.starts_at);
     // Before feature level 3, tickets followed only a move of the start, and their validity never shrank.
     let was_moved = stored_start != 0 && item.starts_at != 0 && item.starts_at != stored_start;
-    if !item.dates_changed && !was_moved {
+    if !item.ticket_dates_ever_changed && !was_moved {
         return;
     }
-    let issued_at = if item.dates_changed { order.placed_at.max(order.paying_since) } else { order.placed_at };
+    let issued_at =
+        if item.ticket_dates_ever_changed { order.placed_at.max(order.paying_since) } else { order.placed_at };
     let issued_at = Timestamp::from_millis(issued_at);
-    let latest_start = latest_start(item, order, issued_at);
+    let latest_start = latest_show_start(item, order, issued_at);
     if item.starts_at != stored_start || latest_start > stored_start {
-        let terms = order.terms.get_or_insert_default();
+        let terms = order.refund_terms.get_or_insert_default();
         terms.starts_at = item.starts_at;
-        terms.latest_start = terms.latest_start.max(latest_start);
+        terms.latest_show_start = terms.latest_show_start.max(latest_start);
     }
-    let expires_at = item.latest_voucher_expiry(order, issued_at);
+    let expires_at = item.most_generous_voucher_expiry(order, issued_at);
     // Only changes at feature level 3 could shorten the validity, unless they left the tickets without any date.
     let has_date = item.starts_at != 0 || item.valid_until != 0;
-    let may_shrink = item.dates_changed && item.former_dates.is_empty() && has_date;
+    let may_shrink = item.ticket_dates_ever_changed && item.former_dates.is_empty() && has_date;
     for voucher in &mut order.vouchers {
-        voucher.expires_at = expires_at.max(if may_shrink { voucher.extended_until } else { voucher.expires_at });
+        voucher.expires_at =
+            expires_at.max(if may_shrink { voucher.expiry_set_by_operator } else { voucher.expires_at });
     }
 }
 
 /// Returns the latest start of the show that has ever applied to a stored order, which is the time until which the
 /// order could be cancelled. It is 0 if no start has ever applied.
-fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
+fn latest_show_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
     // `refund_steps` is the schedule of refunded percentages, by the number of days before the show.
     let (stored_start, has_refund_steps) =
-        order.terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));
+        order.refund_terms.as_ref().map_or((0, false), |terms| (terms.starts_at, !terms.refund_steps.is_empty()));
     let latest = item.former_dates_of(order).map(|former| former.starts_at).fold(stored_start, u64::max);
     if stored_start != 0 || has_refund_steps || latest == 0 && item.starts_at == 0 {
         return latest;
@@ -185,8 +191,8 @@ fn latest_start(item: &Item, order: &Order, issued_at: Timestamp) -> u64 {
 
 /// Removes from an order the part of [`apply_item_dates`] that nodes below feature level 4 would not store.
 pub(super) fn clear_latest_start_below_level_4(cx: &Context, order: &mut Order) {
-    if let Some(terms) = order.terms.as_mut().filter(|_| !cx.has_feature_level_4()) {
-        terms.latest_start = 0;
+    if let Some(terms) = order.refund_terms.as_mut().filter(|_| !cx.has_feature_level_4()) {
+        terms.latest_show_start = 0;
     }
 }
 
@@ -197,18 +203,18 @@ pub(super) fn row_without_provisional_dates(
     item: &Item,
     order: &Order,
 ) -> Result<Option<Order>, DomainError> {
-    if !item.dates_changed || order.number > item.last_provisional_order(cx.now()) {
+    if !item.ticket_dates_ever_changed || order.number > item.last_provisional_order(cx.now()) {
         return Ok(None);
     }
     let stored: Order = cx.get("order", &keys::order(cx.namespace(), &order.sale, &order.id))?.unwrap_or_default();
-    let mut row = Order { terms: stored.terms.clone(), ..order.clone() };
+    let mut row = Order { refund_terms: stored.refund_terms.clone(), ..order.clone() };
     for (unit, voucher) in row.vouchers.iter_mut().enumerate() {
         let firm_expiry = if stored.state() == OrderState::Pending {
             item.former_dates_of(order).map(|former| former.voucher_expiry(cx.now())).max()
         } else {
             stored.vouchers.get(unit).map(|stored| stored.expires_at)
         };
-        voucher.expires_at = firm_expiry.unwrap_or(0).max(voucher.extended_until);
+        voucher.expires_at = firm_expiry.unwrap_or(0).max(voucher.expiry_set_by_operator);
     }
     Ok(Some(row))
 }

@@ -6,7 +6,7 @@
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;
 
-use super::command::{Housekeeping, Kind};
+use super::command::{CommandKind, Housekeeping};
 use super::ordering::order_record::{Order, OrderState};
 use super::record::Sale;
 use super::terms::RefundTerms;
@@ -46,17 +46,18 @@ fn cleanup_starts_at(sale: &Sale) -> u64 {
 }
 
 fn schedule_next(cx: &mut Context, sale: &mut Sale, due: u64, progress: Housekeeping) -> Result<(), DomainError> {
-    let command = Kind::Housekeeping(Housekeeping { sale: sale.id.clone(), version: sale.version, ..progress });
+    let command =
+        CommandKind::Housekeeping(Housekeeping { sale: sale.id.clone(), sale_version: sale.version, ..progress });
     let due = due.min(cx.now().as_millis() + YEAR_MS);
     sale.housekeeping_trigger_id =
-        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
+        timer::schedule_command(cx, &subject::of_sale(&sale.id), Purpose::Housekeeping, due, command)?;
     cx.put(&keys::sale(cx.namespace(), &sale.id), sale)
 }
 
 /// Runs one batch, and schedules the next.
 pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekeeping) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
-    if progress.version != sale.version {
+    if progress.sale_version != sale.version {
         // The sale was changed after this trigger had fired, and has a newer trigger.
         return Ok(());
     }
@@ -64,7 +65,7 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
         return save_and_reschedule(cx, sale);
     }
     // The blocks are the bitmaps of the users who left the line.
-    if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_blocks(cx, &sale.id)? {
+    if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_bitmap_blocks(cx, &sale.id)? {
         return schedule_next(cx, &mut sale, now, progress);
     }
     let keep_ms = u64::from(if sale.keep_days == 0 { DEFAULT_ORDER_RETENTION_DAYS } else { sale.keep_days }) * DAY_MS;
@@ -93,12 +94,12 @@ fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping
     let namespace = cx.namespace();
     // The appended zero byte starts the scan just after that user's key.
     let from = [keys::place_in_line(namespace, &sale.id, &progress.after_user), vec![0]].concat();
-    let (_, to) = keys::first_field_range(keys::PLACE_IN_LINE, namespace, &sale.id);
+    let (_, to) = keys::sale_or_subject_range(keys::PLACE_IN_LINE, namespace, &sale.id);
     let places: Vec<Place> = stored::scan(cx, "place", &from, &to, PLACES_PER_BATCH)?;
     let Some(last) = places.last() else { return Ok(false) };
     progress.after_user.clone_from(&last.user);
     let mut line = line::read_counters(cx, namespace, &sale.id)?;
-    line.clear();
+    line.clear_waiting_and_offers();
     for place in &places {
         if place.state() == PlaceState::Active {
             line.record_active_user_left(cx.now());
@@ -118,7 +119,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
     let has_balance = order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && voucher.balance_won() > 0);
     // So can the price of a ticket whose show waits for a new date.
     let is_postponed = cx.has_feature_level_4()
-        && order.terms.as_ref().is_some_and(RefundTerms::is_postponed)
+        && order.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed)
         && order.vouchers.iter().any(|voucher| voucher.revoked_at == 0 && !voucher.is_used());
     let keep_ms = if has_balance || is_postponed {
         keep_ms.max(u64::from(DEFAULT_ORDER_RETENTION_DAYS) * DAY_MS)
@@ -126,7 +127,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
         keep_ms
     };
     let is_refund_owed =
-        payment::get(cx, namespace, &order.qualified_id())?.is_some_and(|payment| payment.owes_refund());
+        payment::get(cx, namespace, &order.sale_and_order_id())?.is_some_and(|payment| payment.owes_refund());
     if cx.now().as_millis() < last_valid_at.saturating_add(keep_ms)
         || is_refund_owed
         || order.attention
@@ -138,8 +139,8 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
         return Ok(false);
     }
     voucher::delete_all(cx, &mut order)?;
-    payment::archive_and_delete(cx, &order.qualified_id(), order.events.iter().map(|event| event.what.as_str()))?;
-    cx.delete(&keys::buyer_units(namespace, &order.sale, &order.storage_name(), &order.user))?;
+    payment::archive_and_delete(cx, &order.sale_and_order_id(), order.events.iter().map(|event| event.what.as_str()))?;
+    cx.delete(&keys::buyer_units(namespace, &order.sale, &order.item_storage_name(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)))?;
     cx.delete(&keys::order(namespace, &order.sale, &order.id))?;
     Ok(true)
@@ -149,7 +150,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
 fn delete_some_history(cx: &mut Context, order: &Order) -> Result<bool, DomainError> {
     for table in [keys::IDEMPOTENCY_RECORD, keys::VOUCHER_REQUEST, keys::VOUCHER_USE] {
         let row_keys = cx.first_keys(
-            keys::first_field_range(table, cx.namespace(), &order.qualified_id()),
+            keys::sale_or_subject_range(table, cx.namespace(), &order.sale_and_order_id()),
             HISTORY_ROWS_PER_BATCH,
         )?;
         row_keys.iter().try_for_each(|key| cx.delete(key))?;
@@ -169,7 +170,7 @@ pub(crate) fn handle_timer_dead_letter(
     trigger: &ParsedTriggerId,
 ) -> Result<(), DomainError> {
     // A sale's subject has the same form as an order's.
-    let Some((sale, _)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
+    let Some((sale, _)) = subject::parse_sale_and_order(&trigger.subject) else { return Ok(()) };
     let Some(sale) = cx.get::<Sale>("sale", &keys::sale(cx.namespace(), sale))? else { return Ok(()) };
     match trigger.purpose {
         Purpose::ExpireOffers => line::expire_offers(cx, &sale),

@@ -2,7 +2,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::{Answer, CloseSale, ItemStock, OpenSale, PutSale};
+use super::command::{Answer, CloseSale, ItemWithCounts, OpenSale, PutSale};
 use super::record::{Item, ItemCounts, Sale, State};
 use super::seating::storage_names;
 use super::validate::{check_sale, check_vouchers_outlast_sale, needs_level_4};
@@ -16,7 +16,8 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     let PutSale { sale, mut items, expected_version, create_only } = command;
     let mut sale = sale.ok_or_else(|| Refusal::invalid("sale", "a sale"))?;
     check_sale(&sale, &items)?;
-    if !cx.has_feature_level_3() && items.iter().flat_map(|item| &item.seats).any(|block| block.has_compound_section())
+    if !cx.has_feature_level_3()
+        && items.iter().flat_map(|item| &item.seats).any(|block| block.has_multiword_section_name())
     {
         return Err(Refusal::invalid("sale.items", "sections without spaces and hyphens before feature level 3").into());
     }
@@ -37,7 +38,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     let is_kept_open = sold_out::should_close(cx, &old_sale)?;
     for new in &mut items {
         let old = stored_items.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
-        dates::record_change(cx, old, new, stored_version + 1);
+        dates::set_date_change_fields(cx, old, new, stored_version + 1);
     }
     if cx.has_feature_level_4() {
         // Chooses the name under which each item's seats and per-user unit counts are stored.
@@ -56,7 +57,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         return Err(Refusal::version_mismatch(stored_version).into());
     }
     reconcile_stored_items(cx, &sale, stored_items, &items)?;
-    storage_names::check_shared_seats(&items)?;
+    storage_names::reject_independently_sold_seats(&items)?;
     sale.version = stored_version + 1;
     for item in &items {
         cx.put(&keys::item_of_sale(namespace, &sale.id, &item.id), item)?;
@@ -74,7 +75,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
 fn reconcile_stored_items(
     cx: &mut Context,
     sale: &Sale,
-    stored_items: &[ItemStock],
+    stored_items: &[ItemWithCounts],
     items: &[Item],
 ) -> Result<(), DomainError> {
     let namespace = cx.namespace();
@@ -83,18 +84,18 @@ fn reconcile_stored_items(
         let counts = old.counts.clone().unwrap_or_default();
         // Items that are price classes of one performance name the same *show*. Once an item has orders, it can still
         // get a show, from feature level 4 on, but cannot change it.
-        let is_show_fixed = counts.orders > 0 && !(cx.has_feature_level_4() && item.show.is_empty());
+        let is_show_fixed = counts.orders_placed > 0 && !(cx.has_feature_level_4() && item.show.is_empty());
         match items.iter().find(|new| new.id == item.id) {
             // `stock` is the total number of units, including those that are sold or held.
             Some(new) if new.stock < counts.sold_or_held_units() => {
                 return Err(stock_too_small_error(&item.id, &counts).into());
             }
-            Some(new) if counts.orders > 0 && !keeps_all_seats(&item, new) => {
+            Some(new) if counts.orders_placed > 0 && !keeps_all_seats(&item, new) => {
                 return Err(seats_removed_error(&item.id).into());
             }
             Some(new) if is_show_fixed && new.show != item.show => return Err(show_changed_error(&item).into()),
             Some(_) => {}
-            None if counts.orders > 0 => return Err(item_has_orders_error(&item.id, &counts).into()),
+            None if counts.orders_placed > 0 => return Err(item_has_orders_error(&item.id, &counts).into()),
             None => {
                 cx.delete(&keys::item_of_sale(namespace, &sale.id, &item.id))?;
                 cx.delete(&keys::item_counts(namespace, &sale.id, &item.id))?;
@@ -106,7 +107,7 @@ fn reconcile_stored_items(
 
 fn show_changed_error(item: &Item) -> Refusal {
     let text = format!("{:?} has orders: its show cannot change from {:?}", item.id, item.show);
-    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", &item.id)])
+    Refusal::from_public_reason("WRONG_STATE", text, [Detail::text("item", &item.id)])
 }
 
 fn keeps_all_seats(old: &Item, new: &Item) -> bool {
@@ -115,23 +116,34 @@ fn keeps_all_seats(old: &Item, new: &Item) -> bool {
 
 fn seats_removed_error(item: &str) -> Refusal {
     let text = format!("{item:?} has orders: seats can be added to those it has, but none removed or renamed");
-    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item)])
+    Refusal::from_public_reason("WRONG_STATE", text, [Detail::text("item", item)])
 }
 
 fn stock_too_small_error(item: &str, counts: &ItemCounts) -> Refusal {
-    let text = match counts.held {
-        0 => format!("{} units of {item:?} were given out: its stock cannot be smaller", counts.sold),
+    let text = match counts.held_units {
+        0 => format!("{} units of {item:?} were given out: its stock cannot be smaller", counts.sold_units),
         held => {
-            format!("{} units of {item:?} were given out and {held} are held: its stock cannot be smaller", counts.sold)
+            format!(
+                "{} units of {item:?} were given out and {held} are held: its stock cannot be smaller",
+                counts.sold_units
+            )
         }
     };
-    let held = Detail::text("held", counts.held);
-    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold), held])
+    let held = Detail::text("held", counts.held_units);
+    Refusal::from_public_reason(
+        "WRONG_STATE",
+        text,
+        [Detail::text("item", item), Detail::text("sold", counts.sold_units), held],
+    )
 }
 
 fn item_has_orders_error(item: &str, counts: &ItemCounts) -> Refusal {
     let text = format!("{item:?} has orders: it cannot be left out, but taken off sale");
-    Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", item), Detail::text("sold", counts.sold)])
+    Refusal::from_public_reason(
+        "WRONG_STATE",
+        text,
+        [Detail::text("item", item), Detail::text("sold", counts.sold_units)],
+    )
 }
 
 pub(super) fn open(cx: &mut Context, command: OpenSale) -> Result<CommandOutcome<Answer>, DomainError> {

@@ -27,12 +27,12 @@ mod validate;
 mod vouchers;
 mod waiting_line;
 
-pub use crate::redemption::ShopKey;
+pub use crate::redemption::ShopApiKey;
 pub use availability::Availability;
 pub use command::{
-    Answer, CancelOrder, CloseSale, Command, DecideOrder, ExpireOffers, ExpireOrder, ExtendVoucher, Housekeeping,
-    ItemStock, Kind, LineAction, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder, ReissueVoucher,
-    ReturnVoucher, UseVoucher,
+    Answer, CancelOrder, CloseSale, Command, CommandKind, DecideOrder, ExpireOffers, ExpireOrder, ExtendVoucher,
+    Housekeeping, ItemWithCounts, LineAction, MoveInLine, OpenSale, PayOrder, PlaceOrder, PutSale, RefundOrder,
+    ReissueVoucher, ReturnVoucher, UseVoucher,
 };
 pub use dates::FormerDates;
 pub use housekeeping::DEFAULT_ORDER_RETENTION_DAYS;
@@ -41,14 +41,14 @@ pub use ordering::holds::earliest_hold_end;
 pub use ordering::order::{OrderEvaluation, evaluate_order};
 pub use ordering::order_record::{Event, Order, OrderState, Voucher, VoucherState, VoucherUse};
 pub(crate) use ordering::payment_hooks::{OrderPaymentHooks, handle_order_dead_letter};
-pub use ordering::payment_metrics::{UnknownPayments, payment_outcome_counts, unknown_payments};
+pub use ordering::payment_metrics::{UnknownPaymentTotals, payment_outcome_counts, unknown_payment_totals};
 pub use ordering::quote::{CancelQuote, quote_cancellation};
 pub use ordering::rejections::{REJECTIONS_PER_EVENT_MAX, RejectedOrder, is_reported_to_seller};
 pub use ordering::tally::{Tally, TallyOfItem};
 pub use ordering::transition::order_watch_id;
-pub use ordering::withdrawal::find_payment_withdrawal;
+pub use ordering::withdrawal::find_capture_trigger_to_withdraw;
 pub use read::{
-    FoundVoucher, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,
+    VoucherWithOrder, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,
     orders_of_user, voucher_by_code_hash,
 };
 pub use record::{Item, ItemCounts, RejectionCount, Sale, State};
@@ -56,7 +56,7 @@ pub use seating::seat_map::SeatBlock;
 pub use seating::seats::{Seat, SeatOccupancy, seat_occupancy};
 pub use seating::show::distinct_free_units;
 pub use terms::{CancelTerms, GiftCardTerms, RefundStep, RefundTerms};
-pub use validate::{check_id, check_order, check_sale};
+pub use validate::{check_id, check_sale, validate_order_fields};
 pub use vouchers::uses::list_voucher_uses;
 pub use waiting_line::departures::LeaverBitmap;
 pub use waiting_line::line::{LineStatus, line_status, not_admitted_error, place_watch_id};
@@ -71,44 +71,46 @@ use crate::base::keys;
 
 /// The business of sales.
 #[derive(Clone, Copy, Debug)]
-pub struct Sales;
+pub struct SaleBusiness;
 
-impl Business for Sales {
-    const NUMBER: u32 = 1;
+impl Business for SaleBusiness {
+    const ID_IN_LOG: u32 = 1;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         match command.kind {
-            Some(Kind::Put(command)) => manage::put(cx, command),
-            Some(Kind::Open(command)) => manage::open(cx, command),
-            Some(Kind::Close(command)) => manage::close(cx, &command),
-            Some(Kind::PlaceOrder(command)) => ordering::order::place_order(cx, command),
+            Some(CommandKind::Put(command)) => manage::put(cx, command),
+            Some(CommandKind::Open(command)) => manage::open(cx, command),
+            Some(CommandKind::Close(command)) => manage::close(cx, &command),
+            Some(CommandKind::PlaceOrder(command)) => ordering::order::place_order(cx, command),
             // A tally counts the orders that the leader answered without a log entry.
-            Some(Kind::Tally(command)) => ordering::tally::add_to_counts(cx, command),
-            Some(Kind::UseVoucher(command)) => vouchers::voucher::redeem(cx, command),
-            Some(Kind::ReturnVoucher(command)) => vouchers::voucher::return_use(cx, &command),
-            Some(Kind::PayOrder(command)) => ordering::pay::pay(cx, command),
-            Some(Kind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
-            Some(Kind::ExpireOrder(command)) => ordering::payment_hooks::end_hold(cx, &command),
+            Some(CommandKind::Tally(command)) => ordering::tally::add_to_counts(cx, command),
+            Some(CommandKind::UseVoucher(command)) => vouchers::voucher::redeem(cx, command),
+            Some(CommandKind::ReturnVoucher(command)) => vouchers::voucher::return_use(cx, &command),
+            Some(CommandKind::PayOrder(command)) => ordering::pay::pay(cx, command),
+            Some(CommandKind::CancelOrder(command)) => ordering::cancel::cancel(cx, &command),
+            Some(CommandKind::ExpireOrder(command)) => ordering::payment_hooks::end_hold(cx, &command),
             // A user joins the line, enters or leaves, or the user's time to order is up.
-            Some(Kind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
-            Some(Kind::ExpireOffers(command)) => {
+            Some(CommandKind::MoveInLine(command)) => waiting_line::line::apply(cx, &command),
+            Some(CommandKind::ExpireOffers(command)) => {
                 waiting_line::line::expire_offers(cx, &manage::find_sale(cx, &command.sale)?)
                     .map(|()| CommandOutcome::default())
             }
-            Some(Kind::Housekeeping(command)) => {
+            Some(CommandKind::Housekeeping(command)) => {
                 housekeeping::run_batch(cx, manage::find_sale(cx, &command.sale)?, command)
                     .map(|()| CommandOutcome::default())
             }
-            Some(Kind::DecideOrder(_) | Kind::RefundOrder(_) | Kind::ExtendVoucher(_)) if !cx.has_feature_level_3() => {
+            Some(CommandKind::DecideOrder(_) | CommandKind::RefundOrder(_) | CommandKind::ExtendVoucher(_))
+                if !cx.has_feature_level_3() =>
+            {
                 Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()))
             }
-            Some(Kind::DecideOrder(command)) => ordering::approval::apply_decision(cx, command),
-            Some(Kind::RefundOrder(command)) => ordering::adjust::refund_amount(cx, &command),
-            Some(Kind::ExtendVoucher(command)) => ordering::adjust::extend_vouchers(cx, &command),
-            Some(Kind::ReissueVoucher(command)) => vouchers::reissue::reissue(cx, command),
+            Some(CommandKind::DecideOrder(command)) => ordering::approval::apply_decision(cx, command),
+            Some(CommandKind::RefundOrder(command)) => ordering::adjust::refund_chosen_amount(cx, &command),
+            Some(CommandKind::ExtendVoucher(command)) => ordering::adjust::extend_vouchers(cx, &command),
+            Some(CommandKind::ReissueVoucher(command)) => vouchers::reissue::reissue(cx, command),
             None => Err(DomainError::Halt("a command about sales that this build does not know".to_owned())),
         }
     }
@@ -116,8 +118,8 @@ impl Business for Sales {
     fn prefetch_keys(command: &Command, namespace: &str, prefetch_key: &mut dyn FnMut(Vec<u8>)) {
         // Only these commands are frequent enough to make prefetching worthwhile.
         match &command.kind {
-            Some(Kind::PlaceOrder(command)) => ordering::order::prefetch_keys(command, namespace, prefetch_key),
-            Some(Kind::MoveInLine(command)) => {
+            Some(CommandKind::PlaceOrder(command)) => ordering::order::prefetch_keys(command, namespace, prefetch_key),
+            Some(CommandKind::MoveInLine(command)) => {
                 prefetch_key(keys::place_in_line(namespace, &command.sale, &command.user))
             }
             _ => {}

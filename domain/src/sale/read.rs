@@ -2,7 +2,7 @@
 
 use scheduler::store::{Read, StoreError};
 
-use super::command::{Answer, ItemStock};
+use super::command::{Answer, ItemWithCounts};
 use super::dates;
 use super::ordering::order_record::{Order, OrderLocation, VoucherLocation};
 use super::record::{Item, ItemCounts, Sale};
@@ -13,16 +13,16 @@ use crate::base::{keys, stored, subject};
 pub fn get(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Answer>, StoreError> {
     let Some(sale) = stored::read(rows, "sale", &keys::sale(namespace, id))? else { return Ok(None) };
     let items = item_stocks(rows, namespace, id)?;
-    let line = stored::read(rows, "line", &keys::line_counters(namespace, id))?;
-    Ok(Some(Answer { sale: Some(sale), items, line, ..Answer::default() }))
+    let line_counters = stored::read(rows, "line", &keys::line_counters(namespace, id))?;
+    Ok(Some(Answer { sale: Some(sale), items, line_counters, ..Answer::default() }))
 }
 
 /// Returns the items of a sale with their counters, in the order of their ids.
-pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemStock>, StoreError> {
+pub fn item_stocks(rows: &dyn Read, namespace: &str, id: &str) -> Result<Vec<ItemWithCounts>, StoreError> {
     let mut stocks = Vec::new();
     for item in items(rows, namespace, id)? {
         let counts: Option<ItemCounts> = stored::read(rows, "counts", &keys::item_counts(namespace, id, &item.id))?;
-        stocks.push(ItemStock {
+        stocks.push(ItemWithCounts {
             item: Some(item),
             counts: Some(counts.unwrap_or_default()),
             taken_by_other_price_classes: 0,
@@ -39,7 +39,7 @@ pub fn item(rows: &dyn Read, namespace: &str, sale: &str, id: &str) -> Result<Op
 
 /// Returns the items of a sale, in the order of their ids.
 pub(super) fn items(rows: &dyn Read, namespace: &str, sale: &str) -> Result<Vec<Item>, StoreError> {
-    let (from, to) = keys::first_field_range(keys::ITEM, namespace, sale);
+    let (from, to) = keys::sale_or_subject_range(keys::ITEM, namespace, sale);
     stored::scan(rows, "item", &from, &to, usize::MAX)
 }
 
@@ -94,7 +94,7 @@ fn update_from_item(rows: &dyn Read, namespace: &str, mut order: Order) -> Resul
 
 /// Returns at most `max` orders of a sale whose ids follow `after`, in order.
 pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
-    let (mut from, to) = keys::first_field_range(keys::ORDER, namespace, sale);
+    let (mut from, to) = keys::sale_or_subject_range(keys::ORDER, namespace, sale);
     if !after.is_empty() {
         from = keys::order(namespace, sale, after);
         from.push(0);
@@ -109,7 +109,7 @@ pub fn orders(rows: &dyn Read, namespace: &str, sale: &str, after: &str, max: us
 /// `after`.
 pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result<Vec<Order>, StoreError> {
     let (mut from, to) = keys::namespace_range(keys::ORDER_NEEDING_REVIEW, namespace);
-    if let Some((sale, id)) = subject::parse_order(after) {
+    if let Some((sale, id)) = subject::parse_sale_and_order(after) {
         from = keys::order_needing_review(namespace, sale, id);
         from.push(0);
     }
@@ -117,7 +117,7 @@ pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usiz
     let mut order_ids = Vec::new();
     if max > 0 {
         rows.scan(&from, &to, &mut |key, _| {
-            order_ids.push(keys::text_fields(key));
+            order_ids.push(keys::two_texts_after_namespace(key));
             stored::continue_if(order_ids.len() < max)
         })?;
     }
@@ -144,14 +144,14 @@ pub fn orders_of_user(
 
 /// A voucher with its order and item.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FoundVoucher {
+pub struct VoucherWithOrder {
     pub order: Order,
     /// The index of the voucher in the order.
     pub voucher_index: usize,
     pub item: Item,
 }
 
-impl FoundVoucher {
+impl VoucherWithOrder {
     /// Returns the voucher itself.
     pub fn voucher(&self) -> &super::ordering::order_record::Voucher {
         &self.order.vouchers[self.voucher_index]
@@ -173,13 +173,13 @@ pub fn voucher_by_code_hash(
     rows: &dyn Read,
     namespace: &str,
     code_hash: &[u8],
-) -> Result<Option<FoundVoucher>, StoreError> {
+) -> Result<Option<VoucherWithOrder>, StoreError> {
     let location: Option<VoucherLocation> = stored::read(rows, "voucher", &keys::voucher(namespace, code_hash))?;
     let Some(VoucherLocation { sale, order: id, voucher_index }) = location else { return Ok(None) };
     let dangling_index = || StoreError(format!("a voucher of order {id:?} of sale {sale:?} is not there"));
     let order = order(rows, namespace, &sale, &id)?.ok_or_else(dangling_index)?;
     // A code counts as unknown unless its order is completed, cancelled or refunded.
-    if !order.may_show_vouchers() {
+    if !order.is_completed_cancelled_or_refunded() {
         return Ok(None);
     }
     let item =
@@ -188,5 +188,5 @@ pub fn voucher_by_code_hash(
     if voucher_index >= order.vouchers.len() {
         return Err(dangling_index());
     }
-    Ok(Some(FoundVoucher { order, voucher_index, item }))
+    Ok(Some(VoucherWithOrder { order, voucher_index, item }))
 }

@@ -10,7 +10,7 @@ use super::seating::seat_map::SeatBlock;
 use super::terms::{CancelTerms, GiftCardTerms, RefundStep, RefundTerms};
 use super::waiting_line::line_record::LineSettings;
 use crate::base::refusal::{Detail, Refusal};
-use crate::ledger::Day;
+use crate::ledger::KoreanDay;
 
 /// A sale.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -70,7 +70,7 @@ impl Sale {
     pub(super) fn check_open(&self, now: Timestamp) -> Result<(), Refusal> {
         match self.state(now) {
             State::Open => Ok(()),
-            State::Scheduled => Err(Refusal::with_reason(
+            State::Scheduled => Err(Refusal::from_public_reason(
                 "NOT_OPEN",
                 "the sale is not open yet",
                 [Detail::timestamp("opensAt", self.opens_at)],
@@ -80,7 +80,7 @@ impl Sale {
     }
 
     pub(super) fn closed_error(&self) -> Refusal {
-        Refusal::with_reason(
+        Refusal::from_public_reason(
             "CLOSED",
             "the sale is closed",
             [Detail::timestamp("closedAt", self.effective_closes_at())],
@@ -171,7 +171,7 @@ pub struct Item {
     pub cancel_terms: Option<CancelTerms>,
     /// Whether the item's dates have changed. Its tickets then take their dates from the item. Set by apply.
     #[prost(bool, tag = "22")]
-    pub dates_changed: bool,
+    pub ticket_dates_ever_changed: bool,
     /// A text about the show or the item.
     #[prost(string, tag = "23")]
     pub description: String,
@@ -215,7 +215,7 @@ impl Item {
             gift_card: self.gift_card.clone(),
             gift_card_value_won: card_won,
             cancel_terms: self.cancel_terms.clone(),
-            latest_start: 0,
+            latest_show_start: 0,
         };
         (terms != RefundTerms::default()).then_some(terms)
     }
@@ -224,9 +224,11 @@ impl Item {
     pub(super) fn voucher_expiry(&self, now: Timestamp) -> u64 {
         match self.valid_until {
             // A ticket that is bought early must last until its show.
-            0 => Day(Day::containing(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1)
-                .start()
-                .as_millis(),
+            0 => KoreanDay(
+                KoreanDay::containing(now.max(Timestamp::from_millis(self.starts_at))).0 + self.valid_days + 1,
+            )
+            .start()
+            .as_millis(),
             until => until,
         }
     }
@@ -247,19 +249,19 @@ pub(super) fn storage_name<'a>(item: &'a str, show: &str, original_storage_name:
 pub struct ItemCounts {
     /// The units of complete orders.
     #[prost(uint32, tag = "1")]
-    pub sold: u32,
+    pub sold_units: u32,
     /// All orders that were placed, in any state.
     #[prost(uint64, tag = "2")]
-    pub orders: u64,
+    pub orders_placed: u64,
     /// Duplicate requests for existing orders.
     #[prost(uint64, tag = "3")]
-    pub repeated: u64,
+    pub duplicate_requests: u64,
     /// Rejected requests, which created no order, sorted by reason.
     #[prost(message, repeated, tag = "4")]
     pub refused: Vec<RejectionCount>,
     /// The units of pending orders.
     #[prost(uint32, tag = "5")]
-    pub held: u32,
+    pub held_units: u32,
     /// Pending orders.
     #[prost(uint64, tag = "6")]
     pub pending: u64,
@@ -294,12 +296,12 @@ impl ItemCounts {
 
     /// Returns the units that are sold or held.
     pub fn sold_or_held_units(&self) -> u32 {
-        self.sold + self.held
+        self.sold_units + self.held_units
     }
 
     /// Returns the number of complete orders.
     pub fn completed_orders(&self) -> u64 {
-        self.orders.saturating_sub(self.pending + self.failed + self.cancelled)
+        self.orders_placed.saturating_sub(self.pending + self.failed + self.cancelled)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use scheduler::domain::DomainError;
 
-use super::command::ItemStock;
+use super::command::ItemWithCounts;
 use super::ordering::order_record::Order;
 use super::ordering::transition;
 use super::record::{ItemCounts, Sale, State};
@@ -21,16 +21,16 @@ pub(super) fn should_close(cx: &Context, sale: &Sale) -> Result<bool, DomainErro
     }
     let items = read::item_stocks(cx, cx.namespace(), &sale.id)?;
     let counts = || items.iter().filter_map(|stock| stock.counts.as_ref());
-    let is_unavailable = |stock: &ItemStock| {
+    let is_unavailable = |stock: &ItemWithCounts| {
         stock.free_units() == 0 || stock.item.as_ref().is_some_and(|item| item.has_show_begun(cx.now()))
     };
     Ok(items.iter().all(is_unavailable)
-        && counts().all(|counts| counts.held == 0)
-        && counts().any(|counts| counts.sold > 0))
+        && counts().all(|counts| counts.held_units == 0)
+        && counts().any(|counts| counts.sold_units > 0))
 }
 
 /// Closes the sale if this order, which is now complete, has sold it out.
-pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
+pub(super) fn close_sale_if_sold_out(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     let sale = manage::find_sale(cx, &order.sale)?;
     if !sale.close_when_sold_out {
         return Ok(());
@@ -40,7 +40,7 @@ pub(super) fn close_if_last_order(cx: &mut Context, order: &Order) -> Result<(),
     let key = keys::item_counts(cx.namespace(), &order.sale, &order.item);
     let item = transition::item_of(cx, order)?;
     let counts = cx.get::<ItemCounts>("counts", &key)?.unwrap_or_default();
-    let has_more = counts.held > 0 || (item.show.is_empty() && counts.free_units(item.stock) > 0);
+    let has_more = counts.held_units > 0 || (item.show.is_empty() && counts.free_units(item.stock) > 0);
     if has_more || !should_close(cx, &sale)? {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use scheduler::time::Timestamp;
 
 use crate::base::refusal::{Detail, Refusal};
-use crate::ledger::Day;
+use crate::ledger::KoreanDay;
 
 /// The terms of an item, as an order stores them.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -26,7 +26,7 @@ pub struct RefundTerms {
     /// The latest start that the show had between the order and a change of its dates; 0: none. Stored and used from
     /// feature level 4 on.
     #[prost(uint64, tag = "6")]
-    pub latest_start: u64,
+    pub latest_show_start: u64,
 }
 
 /// The refund that applies until a given day.
@@ -70,17 +70,17 @@ pub struct GiftCardTerms {
 
 impl RefundTerms {
     /// Returns the terms with the start that is best for the buyer, so that moving a show earlier cuts no refund.
-    pub(super) fn with_latest_start(self) -> RefundTerms {
+    pub(super) fn with_latest_show_start(self) -> RefundTerms {
         if self.is_postponed() {
             // The next start may be at any time, so not even the expiry of a ticket ends its refund.
-            return RefundTerms { latest_start: u64::MAX, ..self };
+            return RefundTerms { latest_show_start: u64::MAX, ..self };
         }
-        RefundTerms { starts_at: self.starts_at.max(self.latest_start), ..self }
+        RefundTerms { starts_at: self.starts_at.max(self.latest_show_start), ..self }
     }
 
     /// Returns whether the show had a start, and has none now. Meaningful from feature level 4 on.
     pub(super) fn is_postponed(&self) -> bool {
-        self.starts_at == 0 && (self.latest_start != 0 || !self.refund_steps.is_empty())
+        self.starts_at == 0 && (self.latest_show_start != 0 || !self.refund_steps.is_empty())
     }
 
     /// Returns the refund for an unused ticket or coupon of this price.
@@ -91,14 +91,15 @@ impl RefundTerms {
             return Ok(price_won);
         }
         if cancel.not_cancellable {
-            return Err(Refusal::with_reason("NOT_CANCELLABLE", "only the seller can cancel this order", []));
+            return Err(Refusal::from_public_reason("NOT_CANCELLABLE", "only the seller can cancel this order", []));
         }
         Ok(refund_by_steps.min(price_won.saturating_sub(cancel.fee_won)))
     }
 
     fn refund_by_steps(&self, price_won: u64, now: Timestamp) -> Result<u64, Refusal> {
-        let too_late =
-            |text: String| Refusal::with_reason("TOO_LATE", text, [Detail::timestamp("startsAt", self.starts_at)]);
+        let too_late = |text: String| {
+            Refusal::from_public_reason("TOO_LATE", text, [Detail::timestamp("startsAt", self.starts_at)])
+        };
         if self.starts_at != 0 && now.as_millis() >= self.starts_at {
             return Err(too_late("the show has begun".to_owned()));
         }
@@ -106,10 +107,12 @@ impl RefundTerms {
         let days_until_show = match self.starts_at {
             // The show was postponed without a new date.
             0 => u32::MAX,
-            starts_at => Day::containing(Timestamp::from_millis(starts_at)).0.saturating_sub(Day::containing(now).0),
+            starts_at => {
+                KoreanDay::containing(Timestamp::from_millis(starts_at)).0.saturating_sub(KoreanDay::containing(now).0)
+            }
         };
         match self.refund_steps.iter().find(|step| days_until_show >= step.days_before) {
-            Some(step) => Ok(percent_of(price_won, step.percent)),
+            Some(step) => Ok(percent_rounded_up(price_won, step.percent)),
             None => Err(too_late(format!("tickets can be cancelled until {} days before the show", last.days_before))),
         }
     }
@@ -125,9 +128,9 @@ impl GiftCardTerms {
         days_since_order: u32,
         is_expired: bool,
     ) -> Result<u64, Refusal> {
-        let needed_won = percent_of(value_won, self.spent_percent);
+        let needed_won = percent_rounded_up(value_won, self.spent_percent);
         if is_expired {
-            Ok(percent_of(balance_won, self.expired_percent))
+            Ok(percent_rounded_up(balance_won, self.expired_percent))
         } else if spent_won >= needed_won || (spent_won == 0 && days_since_order <= self.full_within_days) {
             Ok(balance_won)
         } else {
@@ -136,7 +139,7 @@ impl GiftCardTerms {
                 "a gift card is refunded unused within {full_within_days} days, or once {needed_won} won are spent; \
                  {spent_won} are"
             );
-            Err(Refusal::with_reason(
+            Err(Refusal::from_public_reason(
                 "WRONG_STATE",
                 text,
                 [Detail::text("spentWon", spent_won), Detail::text("neededWon", needed_won)],
@@ -145,6 +148,6 @@ impl GiftCardTerms {
     }
 }
 
-fn percent_of(won: u64, percent: u32) -> u64 {
+fn percent_rounded_up(won: u64, percent: u32) -> u64 {
     (won * u64::from(percent)).div_ceil(100)
 }

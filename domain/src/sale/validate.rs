@@ -6,7 +6,7 @@ use super::command::PlaceOrder;
 use super::record::{Item, Sale};
 use super::seating::show;
 use super::waiting_line::line_record::LineSettings;
-use crate::base::event::check_topic;
+use crate::base::event::check_optional_topic;
 use crate::base::refusal::Refusal;
 use crate::base::text;
 use crate::base::user_id::check_user_id;
@@ -60,7 +60,7 @@ pub fn check_sale(sale: &Sale, items: &[Item]) -> Result<(), Refusal> {
     sale.line.iter().try_for_each(check_waiting_line)?;
     // This topic gets the events of rejected orders, and an item's `topic` gets the other events of its orders.
     let topic = &sale.rejection_topic;
-    check_topic("sale.rejection_topic", topic)?;
+    check_optional_topic("sale.rejection_topic", topic)?;
     let is_distinct = topic.is_empty() || items.iter().all(|item| item.approval_topic != *topic);
     require(is_distinct, "sale.rejection_topic", || "another one than the approval_topic of an item".into())?;
     let count = items.len();
@@ -97,7 +97,7 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     require(won <= PRICE_MAX, &field("price_won"), || format!("0 to 10,000,000, got {won}"))?;
     let is_valid = if won == 0 { hold_ms == 0 } else { TIME_LIMIT_RANGE_MS.contains(&hold_ms) };
     require(is_valid, &field("pay_within"), || "10 seconds to a day, and nothing without a price".into())?;
-    check_topic(&field("topic"), &item.topic)?;
+    check_optional_topic(&field("topic"), &item.topic)?;
     check_approval(item, &field(""))?;
     if !item.show.is_empty() {
         check_name(&field("show"), &item.show, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;
@@ -109,7 +109,7 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
 fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let topic = &item.approval_topic;
-    check_topic(&field("approval_topic"), topic)?;
+    check_optional_topic(&field("approval_topic"), topic)?;
     require(topic.is_empty() || *topic != item.topic, &field("approval_topic"), || {
         "another one than topic: accepting a notification would approve the order".into()
     })?;
@@ -221,7 +221,7 @@ pub(super) fn check_vouchers_outlast_sale(closes_at: u64, item: &Item, field: &s
 }
 
 /// Validates an order.
-pub fn check_order(order: &PlaceOrder) -> Result<(), Refusal> {
+pub fn validate_order_fields(order: &PlaceOrder) -> Result<(), Refusal> {
     check_id("sale_id", &order.sale)?;
     check_name("id", &order.id, 6, 36, b"_-", "6 to 36 characters of [A-Za-z0-9_-]")?;
     check_name("item_id", &order.item, 1, 32, b"_.-", "1 to 32 characters of [A-Za-z0-9_.-]")?;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::record::{Counts, Date, ManualRun, NotRunDate, Series, Settings};
+use super::record::{Date, DateCountsByResult, ManualRun, NotRunDate, Series, Settings};
 
 /// One command about one series.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -10,13 +10,13 @@ pub struct Command {
     /// The id of the series.
     #[prost(string, tag = "1")]
     pub series: String,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
-    pub kind: Option<Kind>,
+    #[prost(oneof = "CommandKind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     /// Creates or changes the series.
     #[prost(message, tag = "2")]
     Put(Box<Put>),
@@ -64,7 +64,7 @@ pub struct Put {
     pub effective_since: u64,
     /// The first date after `effective_since`; absent if there is none within ten years.
     #[prost(message, optional, tag = "4")]
-    pub next: Option<Date>,
+    pub first_date: Option<Date>,
     /// The W3C trace context of the call, or empty. It is not part of the settings, so a new one alone changes nothing.
     #[prost(string, tag = "5")]
     pub traceparent: String,
@@ -87,7 +87,7 @@ pub struct Advance {
     pub revision: u64,
     /// The number of dates that do not run, by reason.
     #[prost(message, required, tag = "3")]
-    pub not_run_counts: Counts,
+    pub not_run_counts: DateCountsByResult,
     /// The newest of those dates.
     #[prost(message, repeated, tag = "4")]
     pub not_run: Vec<NotRunDate>,

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use scheduler::domain::DomainError;
 use scheduler::read;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 
 use super::get;
@@ -23,7 +23,7 @@ pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), Do
     }
     series.skipped_in_a_row = series.skipped_in_a_row.saturating_add(1);
     if series.skipped_in_a_row == SKIPS_BEFORE_WARNING {
-        cx.put_raw(&keys::series_skipping(cx.namespace(), &series.id), series.id.as_bytes())?;
+        cx.put_raw(&keys::series_that_keeps_skipping(cx.namespace(), &series.id), series.id.as_bytes())?;
     }
     Ok(())
 }
@@ -31,7 +31,7 @@ pub(super) fn count_skip(cx: &mut Context, series: &mut Series) -> Result<(), Do
 /// Starts the count again, after an occurrence that was not skipped, a pause or the removal of the series.
 pub(super) fn reset_count(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     if std::mem::take(&mut series.skipped_in_a_row) >= SKIPS_BEFORE_WARNING {
-        cx.delete(&keys::series_skipping(cx.namespace(), &series.id))?;
+        cx.delete(&keys::series_that_keeps_skipping(cx.namespace(), &series.id))?;
     }
     Ok(())
 }
@@ -43,7 +43,7 @@ pub fn for_each_series_that_keeps_skipping(
     mut visit: impl FnMut(&str, Series),
 ) -> Result<(), StoreError> {
     let mut series_ids = Vec::new();
-    rows.scan(&[keys::SERIES_SKIPPING], &[keys::SERIES_SKIPPING + 1], &mut |key, id| {
+    rows.scan(&[keys::SERIES_THAT_KEEPS_SKIPPING], &[keys::SERIES_THAT_KEEPS_SKIPPING + 1], &mut |key, id| {
         series_ids.push((keys::namespace_of(key), String::from_utf8_lossy(id).into_owned()));
         ControlFlow::Continue(())
     })?;
@@ -51,8 +51,10 @@ pub fn for_each_series_that_keeps_skipping(
         let Some(series) = get(rows, &namespace, &id)?.filter(|series| series.state() == State::Active) else {
             continue;
         };
-        let work = read::get(rows, &namespace, &series.latest_work_id)?;
-        if work.is_some_and(|work| matches!(work.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying)) {
+        let work = read::get_trigger(rows, &namespace, &series.latest_work_trigger_id)?;
+        if work.is_some_and(|work| {
+            matches!(work.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying)
+        }) {
             visit(&namespace, series);
         }
     }

@@ -24,7 +24,7 @@ pub fn check_id(field: &str, id: &str) -> Result<(), Refusal> {
 }
 
 pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
-    if !cx.has_feature_level_3() && !tag_id::is_valid_before_level_3(id) {
+    if !cx.has_feature_level_3() && !tag_id::is_valid_at_every_level(id) {
         return Err(Refusal::invalid("series.id", "1 to 64 characters of [A-Za-z0-9._-]").into());
     }
     check_id("series.id", id)?;
@@ -39,7 +39,7 @@ pub(super) fn put(cx: &mut Context, id: &str, put: Put) -> CommandResult {
     }
     if is_new || series.settings.rule != put.settings.rule {
         let field = format!("series.{}", put.settings.rule.schedule_field_name());
-        let next = put.next.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
+        let next = put.first_date.ok_or_else(|| Refusal::invalid(field, "a rule with a date in the next ten years"))?;
         let keeps_dates =
             cx.has_feature_level_3() && differ_only_in_days_off(&series.settings.rule, &put.settings.rule);
         // If only the days off have changed, `next` may be a date that was already handled: the leader calculated it
@@ -69,17 +69,17 @@ fn switch_to_new_rule(
     keeps_dates: bool,
 ) -> Result<(), DomainError> {
     let now = cx.now().as_millis();
-    if series.state() == State::Active && series.date_from_previous_rule.is_none() {
+    if series.state() == State::Active && series.due_date_of_previous_rule.is_none() {
         // A date of the old rule that is already due is carried over, so that the change does not lose it.
-        series.date_from_previous_rule = series.next_date.take().filter(|date| date.at <= now);
+        series.due_date_of_previous_rule = series.next_date.take().filter(|date| date.at <= now);
     }
     // The old rule may have advanced since the leader calculated the dates. What it has run must not run again.
     series.handled_until =
-        series.handled_until.max(since).max(series.date_from_previous_rule.as_ref().map_or(0, |date| date.at));
+        series.handled_until.max(since).max(series.due_date_of_previous_rule.as_ref().map_or(0, |date| date.at));
     series.next_date = next.filter(|next| next.at > series.handled_until);
     if !keeps_dates {
         series.last_handled_date_name.clear();
-    } else if let Some(carried) = &series.date_from_previous_rule {
+    } else if let Some(carried) = &series.due_date_of_previous_rule {
         series.last_handled_date_name.clone_from(&carried.name);
     }
     series.catch_up_runs_in_a_row = 0;
@@ -88,7 +88,7 @@ fn switch_to_new_rule(
     }
     series.set_state(State::Active);
     series.ended_at = 0;
-    timer::replace(cx, series)
+    timer::replace_for_next_date(cx, series)
 }
 
 pub(super) fn pause(cx: &mut Context, id: &str) -> CommandResult {
@@ -110,8 +110,8 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
     if !resume.catch_up {
         // Drop the dates that still wait to run. The buffered date waits for the previous date's work to end.
         for (date, reason) in [
-            (series.buffered_date.take(), NotRunReason::Overlap),
-            (series.date_from_previous_rule.take(), NotRunReason::Missed),
+            (series.date_awaiting_previous_work.take(), NotRunReason::Overlap),
+            (series.due_date_of_previous_rule.take(), NotRunReason::Missed),
         ] {
             date.map_or(Ok(()), |date| occurrence::record_not_run(cx, &mut series, date, reason))?;
         }
@@ -120,31 +120,31 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
     series.set_state(State::Active);
     // The timer is due at once, and the leader calculates the next date.
     series.next_date = None;
-    series.waiting_since = 0;
+    series.overlap_wait_started_at = 0;
     series.catch_up_runs_in_a_row = 0;
-    timer::replace(cx, &mut series)?;
+    timer::replace_for_next_date(cx, &mut series)?;
     save_and_answer(cx, series)
 }
 
 pub(super) fn exclude(cx: &mut Context, id: &str, Exclude { date, undo }: Exclude) -> CommandResult {
     let mut series = find(cx, id)?;
     let now = cx.now().as_millis();
-    match (series.excluded.iter().position(|excluded| excluded.name == date.name), undo) {
+    match (series.excluded_dates.iter().position(|excluded| excluded.name == date.name), undo) {
         (Some(_), false) | (None, true) => return answer_unchanged(series),
-        (Some(index), true) => drop(series.excluded.remove(index)),
+        (Some(index), true) => drop(series.excluded_dates.remove(index)),
         (None, false) if date.at <= now => {
             return Err(Refusal::invalid("local_time", format!("a future occurrence, got {}", date.name)).into());
         }
-        (None, false) if series.excluded.iter().filter(|excluded| excluded.at > now).count() >= EXCLUDED_MAX => {
+        (None, false) if series.excluded_dates.iter().filter(|excluded| excluded.at > now).count() >= EXCLUDED_MAX => {
             let expected = format!("at most {EXCLUDED_MAX} excluded occurrences in a series");
             return Err(Refusal::invalid("local_time", expected).into());
         }
         (None, false) => {
-            let index = series.excluded.partition_point(|excluded| excluded.at <= date.at);
-            series.excluded.insert(index, date);
+            let index = series.excluded_dates.partition_point(|excluded| excluded.at <= date.at);
+            series.excluded_dates.insert(index, date);
             // Past exclusions are kept for a while, so limit their number too.
-            if series.excluded.len() > 2 * EXCLUDED_MAX {
-                series.excluded.remove(0);
+            if series.excluded_dates.len() > 2 * EXCLUDED_MAX {
+                series.excluded_dates.remove(0);
             }
         }
     }
@@ -161,7 +161,9 @@ pub(super) fn delete(cx: &mut Context, id: &str) -> CommandResult {
 
 pub(super) fn move_next_date(cx: &mut Context, id: &str, command: MoveNextDate) -> CommandResult {
     let is_as_leader_read_it = |series: &Series| {
-        series.state() == State::Active && series.timer_id == command.timer_id && series.revision == command.revision
+        series.state() == State::Active
+            && series.timer_id == command.timer_id
+            && series.dates_revision == command.revision
     };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(is_as_leader_read_it) else {
         return Ok(CommandOutcome::replayed(Answer::default()));
@@ -170,7 +172,7 @@ pub(super) fn move_next_date(cx: &mut Context, id: &str, command: MoveNextDate) 
         return Ok(CommandOutcome::replayed(Answer::default()));
     }
     series.next_date = Some(command.next);
-    timer::replace(cx, &mut series)?;
+    timer::replace_for_next_date(cx, &mut series)?;
     save_and_answer(cx, series).map(|_| CommandOutcome::applied(Answer::default()))
 }
 
@@ -182,13 +184,18 @@ fn find_unless_ended(cx: &Context, id: &str, target_state: &str) -> Result<Serie
     let series = find(cx, id)?;
     if series.state() == State::Ended {
         let details = [Detail::text("state", "ENDED"), Detail::text("wanted", target_state)];
-        return Err(Refusal::with_reason("WRONG_STATE", "the series has ended: put it with a new rule", details).into());
+        return Err(Refusal::from_public_reason(
+            "WRONG_STATE",
+            "the series has ended: put it with a new rule",
+            details,
+        )
+        .into());
     }
     Ok(series)
 }
 
 fn save_and_answer(cx: &mut Context, mut series: Series) -> CommandResult {
-    series.revision += 1;
+    series.dates_revision += 1;
     save(cx, &series)?;
     Ok(CommandOutcome::applied(Answer { series: Some(series), manual_run: None }))
 }

@@ -31,17 +31,17 @@ mod timer;
 mod verify;
 mod work;
 
-pub use command::{Advance, Answer, Command, Exclude, Kind, MoveNextDate, Put, Resume, RunNow};
+pub use command::{Advance, Answer, Command, CommandKind, Exclude, MoveNextDate, Put, Resume, RunNow};
 pub use consecutive_skips::{SKIPS_BEFORE_WARNING, for_each_series_that_keeps_skipping};
 pub use manage::check_id;
 pub use read::{for_each, get, list, not_run_count};
 pub use record::{
-    Counts, Date, DaysOff, ManualRun, Missed, NotRunDate, NotRunReason, Overlap, Rule, RunResult, Series, Settings,
-    State, Template,
+    Date, DateCountsByResult, DaysOff, ManualRun, MissedDatePolicy, NotRunDate, NotRunReason, OverlapPolicy, Rule,
+    RunResult, Series, Settings, State, WorkTemplate,
 };
 pub use scheduler::record::SERIES_TOPIC as TIMER_TOPIC;
 pub(crate) use timer::replace_dead_lettered_timer;
-pub use timer::series_of_timer;
+pub use timer::series_id_of_timer;
 pub use verify::verify;
 pub use work::{SERIES_LABEL_KEY, WORK_ID_PREFIX, work_schedule_command};
 
@@ -61,7 +61,7 @@ pub const NOT_RUN_LIST_MAX: usize = 32;
 pub struct SeriesBusiness;
 
 impl Business for SeriesBusiness {
-    const NUMBER: u32 = 6;
+    const ID_IN_LOG: u32 = 6;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
@@ -69,17 +69,17 @@ impl Business for SeriesBusiness {
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let id = command.series.as_str();
         match command.kind {
-            Some(Kind::Put(put)) => manage::put(cx, id, *put),
-            Some(Kind::Advance(dates)) => {
+            Some(CommandKind::Put(put)) => manage::put(cx, id, *put),
+            Some(CommandKind::Advance(dates)) => {
                 occurrence::apply_advance(cx, id, *dates).map(|()| CommandOutcome::applied(Answer::default()))
             }
-            Some(Kind::Pause(())) => manage::pause(cx, id),
-            Some(Kind::Resume(resume)) => manage::resume(cx, id, resume),
-            Some(Kind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
-            Some(Kind::Delete(())) => manage::delete(cx, id),
-            Some(Kind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
-            Some(Kind::RunNow(command)) if cx.has_feature_level_3() => run_now::run_now(cx, id, command),
-            Some(Kind::RunNow(_)) | None => {
+            Some(CommandKind::Pause(())) => manage::pause(cx, id),
+            Some(CommandKind::Resume(resume)) => manage::resume(cx, id, resume),
+            Some(CommandKind::Exclude(exclude)) => manage::exclude(cx, id, exclude),
+            Some(CommandKind::Delete(())) => manage::delete(cx, id),
+            Some(CommandKind::MoveNextDate(command)) => manage::move_next_date(cx, id, command),
+            Some(CommandKind::RunNow(command)) if cx.has_feature_level_3() => run_now::run_now(cx, id, command),
+            Some(CommandKind::RunNow(_)) | None => {
                 Err(DomainError::Halt("a command about series that this build does not know".into()))
             }
         }
@@ -92,7 +92,7 @@ impl Business for SeriesBusiness {
 
 /// Returns whether a calendar has changed since the leader calculated the dates of this rule.
 fn have_calendars_changed(cx: &Context, rule: &Rule, calendar_change_count: u64) -> Result<bool, DomainError> {
-    Ok(!rule.calendars().is_empty() && calendar::change_count(cx, cx.namespace())? != calendar_change_count)
+    Ok(!rule.calendar_ids().is_empty() && calendar::change_count(cx, cx.namespace())? != calendar_change_count)
 }
 
 fn save(cx: &mut Context, series: &Series) -> Result<(), DomainError> {

@@ -7,7 +7,7 @@
 use scheduler::domain::DomainError;
 
 use super::command::Advance;
-use super::record::{Date, NotRunDate, NotRunReason, Overlap, Series, State};
+use super::record::{Date, NotRunDate, NotRunReason, OverlapPolicy, Series, State};
 use super::{NOT_RUN_LIST_MAX, consecutive_skips, get, have_calendars_changed, save, timer, work_schedule_command};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -36,7 +36,7 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Res
         }
         State::Ended => remove_at,
         // The dates were calculated from outdated data. A timer that is due at once makes the leader calculate again.
-        State::Active if series.revision != advance.revision => now,
+        State::Active if series.dates_revision != advance.revision => now,
         State::Active if have_calendars_changed(cx, &series.settings.rule, advance.calendar_change_count)? => now,
         State::Active => handle_dates(cx, &mut series, advance)?,
     };
@@ -47,9 +47,9 @@ pub(super) fn apply_advance(cx: &mut Context, id: &str, advance: Advance) -> Res
 /// Handles the dates, and returns when the next timer is due.
 fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Result<u64, DomainError> {
     let now = cx.now().as_millis();
-    if series.buffered_date.is_some()
-        && can_start_work(cx, series)?
-        && let Some(date) = series.buffered_date.take()
+    if series.date_awaiting_previous_work.is_some()
+        && overlap_policy_allows_start(cx, series)?
+        && let Some(date) = series.date_awaiting_previous_work.take()
     {
         start_work(cx, series, date)?;
     }
@@ -61,7 +61,7 @@ fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Re
         add_to_not_run_list(series, not_run);
     }
     if let Some(date) = dates.date_to_run {
-        let can_start = can_start_work(cx, series)?;
+        let can_start = overlap_policy_allows_start(cx, series)?;
         if dates.is_catch_up && !can_start {
             series.next_date = Some(date);
             return Ok(next_overlap_check_at(series, now));
@@ -70,8 +70,8 @@ fn handle_dates(cx: &mut Context, series: &mut Series, mut dates: Advance) -> Re
         series.catch_up_runs_in_a_row = series.catch_up_runs_in_a_row.saturating_add(dates.is_catch_up.into());
         match series.settings.overlap() {
             _ if can_start => start_work(cx, series, date)?,
-            Overlap::BufferOne => buffer_overlapping_date(cx, series, date)?,
-            Overlap::Skip | Overlap::Allow => skip_overlapping_date(cx, series, date)?,
+            OverlapPolicy::BufferOne => buffer_overlapping_date(cx, series, date)?,
+            OverlapPolicy::Skip | OverlapPolicy::Allow => skip_overlapping_date(cx, series, date)?,
         }
     }
     series.next_date = dates.next;
@@ -87,14 +87,14 @@ fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
     let has_days_off = series.settings.rule.days_off.is_some();
     let last_day = series.last_handled_date_name.get(..DAY_CHARS);
     let may_move = |date: &Date| has_days_off && date.name.get(..DAY_CHARS) >= last_day;
-    series.excluded.retain(|date| date.at.saturating_add(EXCLUSION_RETENTION_MS) > done_until || may_move(date));
+    series.excluded_dates.retain(|date| date.at.saturating_add(EXCLUSION_RETENTION_MS) > done_until || may_move(date));
     if next.is_none_or(|next| next > now) {
         series.catch_up_runs_in_a_row = 0;
     }
-    if series.buffered_date.is_some() {
+    if series.date_awaiting_previous_work.is_some() {
         return next_overlap_check_at(series, now).min(next.unwrap_or(u64::MAX));
     }
-    series.waiting_since = 0;
+    series.overlap_wait_started_at = 0;
     next.unwrap_or_else(|| {
         series.set_state(State::Ended);
         series.ended_at = now;
@@ -103,33 +103,33 @@ fn clean_up_after_dates(series: &mut Series, now: u64) -> u64 {
 }
 
 /// Returns whether the overlap policy allows new work to start.
-pub(super) fn can_start_work(cx: &Context, series: &Series) -> Result<bool, DomainError> {
-    if series.settings.overlap() == Overlap::Allow || series.latest_work_id.is_empty() {
+pub(super) fn overlap_policy_allows_start(cx: &Context, series: &Series) -> Result<bool, DomainError> {
+    if series.settings.overlap() == OverlapPolicy::Allow || series.latest_work_trigger_id.is_empty() {
         return Ok(true);
     }
     // `None` means that the trigger is no longer stored, so it has ended too.
-    Ok(cx.has_trigger_ended_or_is_dead(&series.latest_work_id)? != Some(false))
+    Ok(cx.has_trigger_ended_or_is_dead(&series.latest_work_trigger_id)? != Some(false))
 }
 
 /// Returns when to check next whether the work has ended: the longer it has taken, the less often.
 fn next_overlap_check_at(series: &mut Series, now: u64) -> u64 {
-    if series.waiting_since == 0 {
-        series.waiting_since = now;
+    if series.overlap_wait_started_at == 0 {
+        series.overlap_wait_started_at = now;
     }
-    now + (now.saturating_sub(series.waiting_since) / 10).clamp(1_000, 600_000)
+    now + (now.saturating_sub(series.overlap_wait_started_at) / 10).clamp(1_000, 600_000)
 }
 
 /// Records that a date is handled and must not be considered again.
 fn mark_handled(series: &mut Series, date: &Date) {
     series.handled_until = series.handled_until.max(date.at);
     // A date that was carried over from the previous rule is no progress under the current one.
-    if series.date_from_previous_rule.take().as_ref() != Some(date) {
+    if series.due_date_of_previous_rule.take().as_ref() != Some(date) {
         series.last_handled_date_name.clone_from(&date.name);
     }
 }
 
 fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
-    series.waiting_since = 0;
+    series.overlap_wait_started_at = 0;
     let mut work = work_schedule_command(cx.namespace(), series, &date);
     // The work's id contains the local time, which can come a second time after a change of the zone. Make the id
     // unique then.
@@ -137,17 +137,17 @@ fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), D
         work.id = format!("{}~{}", work.id, cx.generation().number());
     }
     let id = work.id.clone();
-    if !cx.try_schedule_for_caller(work)? {
+    if !cx.try_schedule_with_caller_limits(work)? {
         return record_not_run(cx, series, date, NotRunReason::Refused);
     }
-    series.latest_work_id = id;
+    series.latest_work_trigger_id = id;
     series.counts.ran += 1;
     consecutive_skips::reset_count(cx, series)
 }
 
 fn buffer_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
-    series.waiting_since = 0;
-    series.buffered_date.replace(date).map_or(Ok(()), |older| skip_overlapping_date(cx, series, older))
+    series.overlap_wait_started_at = 0;
+    series.date_awaiting_previous_work.replace(date).map_or(Ok(()), |older| skip_overlapping_date(cx, series, older))
 }
 
 fn skip_overlapping_date(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
@@ -167,10 +167,10 @@ pub(super) fn record_not_run(
 }
 
 fn add_to_not_run_list(series: &mut Series, not_run: NotRunDate) {
-    let index = series.not_run.partition_point(|listed| listed.date.at <= not_run.date.at);
-    series.not_run.insert(index, not_run);
-    if series.not_run.len() > NOT_RUN_LIST_MAX {
-        series.not_run.remove(0);
+    let index = series.recent_not_run_dates.partition_point(|listed| listed.date.at <= not_run.date.at);
+    series.recent_not_run_dates.insert(index, not_run);
+    if series.recent_not_run_dates.len() > NOT_RUN_LIST_MAX {
+        series.recent_not_run_dates.remove(0);
     }
 }
 
@@ -185,5 +185,5 @@ fn count_not_run(
     }
     let count = series.counts.counter_mut(reason);
     *count = count.saturating_add(date_count);
-    cx.add_to_counter(&keys::series_not_run(cx.namespace(), reason.name()), date_count.cast_signed())
+    cx.add_to_counter(&keys::series_not_run_counter(cx.namespace(), reason.name()), date_count.cast_signed())
 }

@@ -36,5 +36,5 @@ pub fn for_each(
 /// Returns how many occurrences of a namespace did not run for this reason, in one partition. It includes deleted
 /// series.
 pub fn not_run_count(rows: &dyn Read, namespace: &str, reason: NotRunReason) -> Result<i64, StoreError> {
-    Ok(rows.get(&keys::series_not_run(namespace, reason.name()))?.map_or(0, |value| decode_counter(&value)))
+    Ok(rows.get(&keys::series_not_run_counter(namespace, reason.name()))?.map_or(0, |value| decode_counter(&value)))
 }

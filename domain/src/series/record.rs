@@ -16,7 +16,7 @@ pub struct Series {
     pub version: u64,
     /// Grows with every change that invalidates calculated dates, so that outdated calculations can be recognized.
     #[prost(uint64, tag = "4")]
-    pub revision: u64,
+    pub dates_revision: u64,
     #[prost(enumeration = "State", tag = "5")]
     pub state: i32,
     /// Dates up to this timestamp are handled, or do not count.
@@ -31,19 +31,19 @@ pub struct Series {
     pub next_date: Option<Date>,
     /// A date of the previous rule that was due when the rule changed. It comes before all others.
     #[prost(message, optional, tag = "9")]
-    pub date_from_previous_rule: Option<Date>,
+    pub due_date_of_previous_rule: Option<Date>,
     /// The id of its timer; empty during a pause.
     #[prost(string, tag = "10")]
     pub timer_id: String,
     /// The id of its newest work.
     #[prost(string, tag = "11")]
-    pub latest_work_id: String,
+    pub latest_work_trigger_id: String,
     /// The date that waits for the latest work to end, under [`Overlap::BufferOne`].
     #[prost(message, optional, tag = "12")]
-    pub buffered_date: Option<Date>,
+    pub date_awaiting_previous_work: Option<Date>,
     /// The time since which a buffered or missed date waits for the latest work to end; 0: no date waits.
     #[prost(uint64, tag = "13")]
-    pub waiting_since: u64,
+    pub overlap_wait_started_at: u64,
     /// Missed dates that have run in a row under [`Missed::All`].
     #[prost(uint32, tag = "14")]
     pub catch_up_runs_in_a_row: u32,
@@ -51,13 +51,13 @@ pub struct Series {
     /// feature level 3, a name without a time excludes a whole day. Its timestamp is the end of the day on which it
     /// would run.
     #[prost(message, repeated, tag = "15")]
-    pub excluded: Vec<Date>,
+    pub excluded_dates: Vec<Date>,
     /// The number of its dates by result.
     #[prost(message, required, tag = "16")]
-    pub counts: Counts,
+    pub counts: DateCountsByResult,
     /// The newest dates that did not run, oldest first.
     #[prost(message, repeated, tag = "17")]
-    pub not_run: Vec<NotRunDate>,
+    pub recent_not_run_dates: Vec<NotRunDate>,
     /// The time at which it ended, if it has.
     #[prost(uint64, tag = "18")]
     pub ended_at: u64,
@@ -115,14 +115,14 @@ pub struct Settings {
     #[prost(message, required, tag = "1")]
     pub rule: Rule,
     /// The policy for missed dates.
-    #[prost(enumeration = "Missed", tag = "2")]
+    #[prost(enumeration = "MissedDatePolicy", tag = "2")]
     pub missed: i32,
     /// The policy for dates that come while earlier work has not ended.
-    #[prost(enumeration = "Overlap", tag = "3")]
+    #[prost(enumeration = "OverlapPolicy", tag = "3")]
     pub overlap: i32,
     /// The work that it runs.
     #[prost(message, required, tag = "4")]
-    pub template: Template,
+    pub template: WorkTemplate,
 }
 
 /// Everything that dates depend on. One of `cron`, `every_s` and `rrule` is set. The leader calculates the dates; the
@@ -172,7 +172,7 @@ pub struct DaysOff {
 
 impl Rule {
     /// Returns the ids of the calendars that the dates depend on.
-    pub fn calendars(&self) -> &[String] {
+    pub fn calendar_ids(&self) -> &[String] {
         self.days_off.as_ref().map_or(&[], |days_off| &days_off.calendars)
     }
 
@@ -189,7 +189,7 @@ impl Rule {
 /// The policy for a date that is found late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub enum Missed {
+pub enum MissedDatePolicy {
     /// It runs unless a later one is due.
     Latest = 0,
     /// It does not run.
@@ -201,7 +201,7 @@ pub enum Missed {
 /// The policy for a date that comes while the newest work has not ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
-pub enum Overlap {
+pub enum OverlapPolicy {
     /// It does not run.
     Skip = 0,
     /// It waits, unless a newer date replaces it.
@@ -212,7 +212,7 @@ pub enum Overlap {
 
 /// The work of every occurrence. The fields are those of [`Schedule`](scheduler::command::Schedule).
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Template {
+pub struct WorkTemplate {
     #[prost(string, tag = "1")]
     pub topic: String,
     /// If empty, the id of the work is used.
@@ -303,7 +303,7 @@ impl NotRunReason {
 
 /// The number of occurrences by result.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Counts {
+pub struct DateCountsByResult {
     /// Occurrences whose work was scheduled.
     #[prost(uint64, tag = "1")]
     pub ran: u64,
@@ -327,7 +327,7 @@ pub struct Counts {
     pub day_off: u64,
 }
 
-impl Counts {
+impl DateCountsByResult {
     /// Returns the counter of one reason.
     pub fn counter_mut(&mut self, reason: NotRunReason) -> &mut u64 {
         match reason {

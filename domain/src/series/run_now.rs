@@ -6,7 +6,7 @@ use bytes::Bytes;
 use scheduler::domain::DomainError;
 
 use super::command::{Answer, RunNow};
-use super::record::{Date, ManualRun, Overlap, RunResult, Series, State};
+use super::record::{Date, ManualRun, OverlapPolicy, RunResult, Series, State};
 use super::{consecutive_skips, manage, occurrence, save, timer, work_schedule_command};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -21,7 +21,7 @@ pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<Com
     }
     let result = start_or_buffer(cx, &mut series)?;
     let request = Bytes::copy_from_slice(&command.request_id);
-    let run = ManualRun { request_id: request, result: result.into(), work_id: series.latest_work_id.clone() };
+    let run = ManualRun { request_id: request, result: result.into(), work_id: series.latest_work_trigger_id.clone() };
     if !run.request_id.is_empty() {
         if series.manual_runs.len() >= REQUEST_IDS_MAX {
             series.manual_runs.remove(0);
@@ -35,23 +35,23 @@ pub(super) fn run_now(cx: &mut Context, id: &str, command: RunNow) -> Result<Com
 fn start_or_buffer(cx: &mut Context, series: &mut Series) -> Result<RunResult, DomainError> {
     let name = format!("manual-{}", cx.generation().number());
     let date = Date { name, at: cx.now().as_millis(), ..Date::default() };
-    if occurrence::can_start_work(cx, series)? {
+    if occurrence::overlap_policy_allows_start(cx, series)? {
         let work = work_schedule_command(cx.namespace(), series, &date);
-        series.latest_work_id.clone_from(&work.id);
-        cx.schedule_in_caller_topic(work)?;
+        series.latest_work_trigger_id.clone_from(&work.id);
+        cx.schedule_with_caller_limits(work)?;
         consecutive_skips::reset_count(cx, series)?;
         return Ok(RunResult::Started);
     }
     // Only the timer of an active series starts buffered work.
-    if series.settings.overlap() != Overlap::BufferOne || series.state() != State::Active {
+    if series.settings.overlap() != OverlapPolicy::BufferOne || series.state() != State::Active {
         return Ok(RunResult::Skipped);
     }
     // An occurrence that is buffered already serves this request too.
-    if series.buffered_date.is_none() {
-        series.buffered_date = Some(date);
+    if series.date_awaiting_previous_work.is_none() {
+        series.date_awaiting_previous_work = Some(date);
         // A new revision invalidates the dates that the leader has calculated from the old one.
-        series.revision += 1;
-        timer::replace(cx, series)?;
+        series.dates_revision += 1;
+        timer::replace_for_next_date(cx, series)?;
     }
     Ok(RunResult::Buffered)
 }

@@ -14,7 +14,7 @@ const PREFIX: &str = "bosingak.timer.{";
 const REPLACEMENT_DELAY_MS: u64 = 60_000;
 
 /// Returns the id of the series that a timer belongs to, or `None` for any other trigger.
-pub fn series_of_timer(id: &str) -> Option<&str> {
+pub fn series_id_of_timer(id: &str) -> Option<&str> {
     Some(id.strip_prefix(PREFIX)?.split_once("}.")?.0)
 }
 
@@ -37,21 +37,22 @@ pub(super) fn schedule(cx: &mut Context, series: &mut Series, due: u64) -> Resul
 /// Replaces the timer with one for the next occurrence. The new timer is due at once if that occurrence is not
 /// calculated yet, or if another one is pending: it waits for the previous work to end, or is left from before the
 /// series' rule changed.
-pub(super) fn replace(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
+pub(super) fn replace_for_next_date(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
     cancel(cx, series)?;
-    let has_no_pending_date = series.date_from_previous_rule.is_none() && series.buffered_date.is_none();
+    let has_no_pending_date =
+        series.due_date_of_previous_rule.is_none() && series.date_awaiting_previous_work.is_none();
     let due = series.next_date.as_ref().filter(|_| has_no_pending_date).map_or(0, |next| next.at);
     schedule(cx, series, due)
 }
 
 /// Cancels the timer. One that has fired cannot be cancelled, but its completion then does nothing.
 pub(super) fn cancel(cx: &mut Context, series: &mut Series) -> Result<(), DomainError> {
-    triggers::cancel_and_clear(cx, &mut series.timer_id)
+    triggers::cancel_and_clear_id(cx, &mut series.timer_id)
 }
 
 /// Schedules a new timer if the dead letter is the current timer of a series.
 pub(crate) fn replace_dead_lettered_timer(cx: &mut Context, timer: &str) -> Result<(), DomainError> {
-    let Some(id) = series_of_timer(timer) else { return Ok(()) };
+    let Some(id) = series_id_of_timer(timer) else { return Ok(()) };
     let Some(mut series) = get(cx, cx.namespace(), id)?.filter(|series| series.timer_id == timer) else {
         return Ok(());
     };

@@ -1,12 +1,12 @@
 //! Checks that every series that is not paused has exactly one timer.
 
 use scheduler::read::{self, ListQuery};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::verify::Problem;
 
 use super::record::State;
-use super::{TIMER_TOPIC, for_each, get, series_of_timer};
+use super::{TIMER_TOPIC, for_each, get, series_id_of_timer};
 use crate::base::keys;
 
 /// Reports series without a timer, and scheduled timers that are not the current timer of their series.
@@ -15,8 +15,8 @@ pub fn verify(rows: &dyn Read, report: &mut dyn FnMut(Problem)) -> Result<(), St
         if series.state() == State::Paused {
             return Ok(());
         }
-        let state = read::get(rows, namespace, &series.timer_id)?.map(|timer| timer.state);
-        if !matches!(state, Some(Outcome::Scheduled | Outcome::Fired | Outcome::Retrying)) {
+        let state = read::get_trigger(rows, namespace, &series.timer_id)?.map(|timer| timer.state);
+        if !matches!(state, Some(TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying)) {
             let defect = format!("has no timer: {:?} has ended or is not there", series.timer_id);
             report(problem(namespace, &series.id, defect, "it does not run again until it is paused and resumed"));
         }
@@ -32,7 +32,7 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
     let query = ListQuery {
         namespace: namespace.to_owned(),
         topic: Some(TIMER_TOPIC.to_owned()),
-        states: vec![Outcome::Scheduled],
+        states: vec![TriggerStatus::Scheduled],
         limit: 1_000,
         ..ListQuery::default()
     };
@@ -40,7 +40,7 @@ fn report_stray_timers(rows: &dyn Read, namespace: &str, report: &mut dyn FnMut(
     loop {
         let page = read::list(rows, &query, cursor)?;
         for timer in page.items {
-            let id = series_of_timer(&timer.id).unwrap_or_default();
+            let id = series_id_of_timer(&timer.id).unwrap_or_default();
             if get(rows, namespace, id)?.is_none_or(|series| series.timer_id != timer.id) {
                 let defect = format!("does not know its timer {:?}", timer.id);
                 report(problem(namespace, id, defect, "that timer fires and starts nothing"));

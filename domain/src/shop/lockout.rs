@@ -90,7 +90,7 @@ pub(crate) fn count_attempt(
     });
     if let Some(original) = original {
         let decision = AttemptDecision {
-            kind: AttemptDecisionKind::Admitted.into(),
+            kind: AttemptDecisionKind::MayLookUpCode.into(),
             attempt_number: original.number,
             locks_terminal: false,
         };
@@ -112,7 +112,7 @@ pub(crate) fn count_attempt(
         terminal.alert_trigger_id = schedule_lock_alert(cx, &terminal, locked_until)?;
     }
     save(cx, &terminal)?;
-    let kind = if is_authenticated { AttemptDecisionKind::Admitted } else { AttemptDecisionKind::WrongSecret };
+    let kind = if is_authenticated { AttemptDecisionKind::MayLookUpCode } else { AttemptDecisionKind::WrongSecret };
     let decision =
         AttemptDecision { kind: kind.into(), attempt_number: number, locks_terminal: locked_until.is_some() };
     Ok(CommandOutcome::applied((decision, Some(terminal.without_secrets()))))
@@ -146,7 +146,7 @@ pub(crate) fn unlock(cx: &mut Context, command: UnlockTerminal) -> Result<Comman
 
 /// Cancels the alert of a terminal that is no longer locked, unless it has fired.
 fn cancel_alert(cx: &mut Context, terminal: &mut Terminal) -> Result<(), DomainError> {
-    triggers::cancel_and_clear(cx, &mut terminal.alert_trigger_id)
+    triggers::cancel_and_clear_id(cx, &mut terminal.alert_trigger_id)
 }
 
 /// Schedules the alert about a locked terminal, and returns the id of its trigger.
@@ -163,7 +163,7 @@ fn schedule_lock_alert(cx: &mut Context, terminal: &Terminal, locked_until: Time
     cx.schedule(Schedule {
         namespace: cx.namespace().to_owned(),
         id: id.clone(),
-        topic: Channel::Operator.topic().to_owned(),
+        topic: Channel::Operator.notification_topic().to_owned(),
         when: Some(When::At(cx.now().after(ALERT_AFTER).as_millis())),
         shard_key: terminal.shop.clone(),
         payload: notice.encode_to_vec().into(),

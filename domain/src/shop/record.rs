@@ -29,7 +29,7 @@ pub struct Terminal {
     #[prost(bytes = "bytes", tag = "6")]
     pub request_id: Bytes,
     /// The attempts that count towards a lock, in order. They may include expired ones; see
-    /// [`Terminal::failure_count`].
+    /// [`Terminal::recent_failed_attempts`].
     #[prost(message, repeated, tag = "7")]
     pub counted_attempts: Vec<CountedAttempt>,
     /// The id of the trigger that alerts operators to the lock, or empty.
@@ -40,13 +40,16 @@ pub struct Terminal {
 impl Terminal {
     /// Returns whether `secret_hash` is the hash of the terminal's secret and the terminal is not revoked. The
     /// comparison takes constant time.
-    pub fn is_authenticated_by(&self, secret: &[u8]) -> bool {
+    pub fn is_authenticated_by(&self, secret_hash: &[u8]) -> bool {
         let differing_bits = self
             .secret_hash
             .iter()
-            .zip(secret)
+            .zip(secret_hash)
             .fold(0, |differing_bits, (stored, given)| differing_bits | (stored ^ given));
-        self.revoked_at == 0 && !secret.is_empty() && self.secret_hash.len() == secret.len() && differing_bits == 0
+        self.revoked_at == 0
+            && !secret_hash.is_empty()
+            && self.secret_hash.len() == secret_hash.len()
+            && differing_bits == 0
     }
 
     /// Returns the terminal without its secret, code hashes and request ids.
@@ -60,7 +63,7 @@ impl Terminal {
     }
 
     /// Returns the number of attempts that count at `now`: at most [`FAILURES_MAX`].
-    pub fn failure_count(&self, now: Timestamp) -> usize {
+    pub fn recent_failed_attempts(&self, now: Timestamp) -> usize {
         match self.locked_until(now) {
             Some(_) => self.counted_attempts.len(),
             // When a lock ends, all attempts that caused it are forgotten.
@@ -118,7 +121,7 @@ pub enum AttemptDecisionKind {
     /// The secret was wrong, which counts as a failure.
     WrongSecret = 0,
     /// The code may be looked up.
-    Admitted = 1,
+    MayLookUpCode = 1,
 }
 
 /// The decision about an attempt of a terminal that was not locked.

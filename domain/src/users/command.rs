@@ -10,13 +10,13 @@ pub struct Command {
     /// The user's id.
     #[prost(string, tag = "1")]
     pub user: String,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
-    pub kind: Option<Kind>,
+    #[prost(oneof = "CommandKind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     /// Creates a user.
     #[prost(message, tag = "2")]
     SignUp(SignUp),
@@ -37,7 +37,7 @@ pub enum Kind {
     Erase(()),
     /// Erases the user from gifts that were created before the command with this generation; 0: from the newest on.
     #[prost(uint64, tag = "8")]
-    EraseGifts(u64),
+    EraseFromSentGifts(u64),
     /// Records that a pass over the erased user's gifts has covered every partition. The value is the pass's due time.
     #[prost(uint64, tag = "9")]
     FinishErasurePass(u64),
@@ -83,7 +83,7 @@ pub struct Answer {
     /// The user after the command.
     #[prost(message, required, tag = "1")]
     pub user: User,
-    /// The generation for the next `EraseGifts`; 0: no gifts are left.
+    /// The generation for the next `EraseFromSentGifts`; 0: no gifts are left.
     #[prost(uint64, tag = "2")]
     pub erase_gifts_cursor: u64,
 }

@@ -14,7 +14,7 @@ use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_2;
 
-pub use command::{Answer, Block, Command, Kind, LogIn, SignUp};
+pub use command::{Answer, Block, Command, CommandKind, LogIn, SignUp};
 pub use record::{Erasure, PasswordHash, Session, User};
 
 use crate::base::business::{Business, CommandOutcome};
@@ -31,10 +31,10 @@ const SECOND_PASS_DELAY_MS: u64 = 3_600_000;
 
 /// The business of users.
 #[derive(Clone, Copy, Debug)]
-pub struct Users;
+pub struct UserBusiness;
 
-impl Business for Users {
-    const NUMBER: u32 = 3;
+impl Business for UserBusiness {
+    const ID_IN_LOG: u32 = 3;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
@@ -44,26 +44,26 @@ impl Business for Users {
             kind.ok_or_else(|| DomainError::Halt("a command about a user that this build does not know".to_owned()))?;
         let mut answer = Answer::default();
         match kind {
-            Kind::SignUp(command) => answer.user = sign_up(cx, id, command)?,
-            Kind::LogIn(command) => answer.user = log_in(cx, &id, command)?,
-            Kind::LogOut(hash) => {
+            CommandKind::SignUp(command) => answer.user = sign_up(cx, id, command)?,
+            CommandKind::LogIn(command) => answer.user = log_in(cx, &id, command)?,
+            CommandKind::LogOut(hash) => {
                 answer.user = update(cx, &id, |user| user.sessions.retain(|session| session.token_hash != hash))?
             }
-            Kind::SetPassword(password) => answer.user = update(cx, &id, |user| set_password(user, password))?,
-            Kind::Block(command) => answer.user = update(cx, &id, |user| set_blocked(user, command))?,
-            Kind::Erase(()) => erase(cx, id)?,
-            Kind::EraseGifts(before_generation) => {
+            CommandKind::SetPassword(password) => answer.user = update(cx, &id, |user| set_password(user, password))?,
+            CommandKind::Block(command) => answer.user = update(cx, &id, |user| set_blocked(user, command))?,
+            CommandKind::Erase(()) => erase(cx, id)?,
+            CommandKind::EraseFromSentGifts(before_generation) => {
                 answer.erase_gifts_cursor = gift::erase_sender_from_gifts(cx, &id, before_generation)?
             }
-            Kind::FinishErasurePass(due) => end_erasure_pass(cx, &id, due)?,
+            CommandKind::FinishErasurePass(due) => end_erasure_pass(cx, &id, due)?,
         }
         Ok(CommandOutcome::applied(answer))
     }
 
-    fn extra_trigger_count(command: &Command) -> usize {
+    fn extra_triggers_max(command: &Command) -> usize {
         match command.kind {
             // Changing a prepared gift first *settles* it: it becomes an ordinary gift, which may schedule triggers.
-            Some(Kind::EraseGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS_MAX,
+            Some(CommandKind::EraseFromSentGifts(_)) => gift::ERASE_GIFTS_MAX * gift::prepared::SETTLE_TRIGGERS_MAX,
             _ => 0,
         }
     }
@@ -107,7 +107,7 @@ fn sign_up(
 
 /// Returns the rejection of a sign-up with a login that is in use.
 pub fn login_taken_refusal() -> Refusal {
-    Refusal::with_reason("ALREADY_EXISTS", "a user has this login already", [])
+    Refusal::from_public_reason("ALREADY_EXISTS", "a user has this login already", [])
 }
 
 fn log_in(
@@ -118,16 +118,16 @@ fn log_in(
     let user = find(cx, id)?;
     // The password was verified before the command was proposed, so the stored one must still be the same.
     if verified.is_some() && verified != user.password {
-        return Err(Refusal::with_reason("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
+        return Err(Refusal::from_public_reason("UNAUTHENTICATED", "the password was changed a moment ago", []).into());
     }
     if user.blocked {
-        return Err(Refusal::with_reason("PERMISSION_DENIED", "the user is blocked", []).into());
+        return Err(Refusal::from_public_reason("PERMISSION_DENIED", "the user is blocked", []).into());
     }
     open_session(cx, user, session)
 }
 
 fn open_session(cx: &mut Context, mut user: User, session: Session) -> Result<User, DomainError> {
-    user.sessions = user.valid_sessions(session.epoch, cx.now()).cloned().collect();
+    user.sessions = user.valid_sessions(session.cluster_epoch, cx.now()).cloned().collect();
     if user.sessions.len() >= SESSIONS_MAX {
         user.sessions.remove(0);
     }

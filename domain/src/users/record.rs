@@ -32,7 +32,9 @@ impl User {
     /// Returns the open sessions. A restore raises the epoch and so ends all of them, because users may have logged out
     /// after the backup.
     pub fn valid_sessions(&self, epoch: u64, now: Timestamp) -> impl Iterator<Item = &Session> {
-        self.sessions.iter().filter(move |session| session.epoch == epoch && now.as_millis() < session.expires_at)
+        self.sessions
+            .iter()
+            .filter(move |session| session.cluster_epoch == epoch && now.as_millis() < session.expires_at)
     }
 }
 
@@ -60,7 +62,7 @@ pub struct Session {
     pub token_hash: Bytes,
     /// The cluster's epoch when the session was opened.
     #[prost(uint64, tag = "2")]
-    pub epoch: u64,
+    pub cluster_epoch: u64,
     /// Set by apply.
     #[prost(uint64, tag = "3")]
     pub expires_at: u64,

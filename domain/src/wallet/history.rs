@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use scheduler::lane::Generation;
 use scheduler::store::{Read, StoreError};
 
-use super::record::{Kind, Movement};
+use super::record::{Movement, MovementKind};
 use crate::base::{keys, stored};
 
 /// The position of a movement in the history. It never changes.
@@ -84,7 +84,7 @@ fn unindexed_movements(rows: &dyn Read, namespace: &str, user: &str) -> Result<V
     })?;
     let mut movements = Vec::new();
     scan(rows, keys::wallet_range(keys::WALLET_MOVEMENT, namespace, user), |_, movement| {
-        if !movement.refused && movement.log_index < oldest_history_log_index {
+        if !movement.is_rejected_for_low_balance && movement.log_index < oldest_history_log_index {
             movements.push(movement);
         }
         true
@@ -106,8 +106,10 @@ fn balance_before(movement: &Movement) -> u64 {
     // `balance_won` is the balance after the movement.
     match movement.kind() {
         // A charge tops up the wallet.
-        Kind::Charge | Kind::Refund => movement.balance_won.saturating_sub(movement.won),
-        Kind::Debit | Kind::Correction | Kind::Payout | Kind::Unspecified => movement.balance_won + movement.won,
+        MovementKind::Charge | MovementKind::Refund => movement.balance_won.saturating_sub(movement.won),
+        MovementKind::Debit | MovementKind::Correction | MovementKind::Payout | MovementKind::Unspecified => {
+            movement.balance_won + movement.won
+        }
     }
 }
 

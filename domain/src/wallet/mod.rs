@@ -11,7 +11,7 @@ mod history;
 mod record;
 
 pub use history::{Cursor, history};
-pub use record::{Answer, Command, Kind, Movement, Wallet};
+pub use record::{Answer, Command, Movement, MovementKind, Wallet};
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};
@@ -31,16 +31,16 @@ const RECENT_MOVEMENTS_MAX: usize = 32;
 
 /// The business of wallets.
 #[derive(Clone, Copy, Debug)]
-pub struct Wallets;
+pub struct WalletBusiness;
 
-impl Business for Wallets {
-    const NUMBER: u32 = 2;
+impl Business for WalletBusiness {
+    const ID_IN_LOG: u32 = 2;
     const FEATURE_LEVEL: u32 = LEVEL_0_2;
     type Command = Command;
     type Answer = Answer;
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
-        let is_operator_debit = matches!(command.kind(), Kind::Correction | Kind::Payout);
+        let is_operator_debit = matches!(command.kind(), MovementKind::Correction | MovementKind::Payout);
         if is_operator_debit && !cx.has_feature_level_3() {
             return Err(DomainError::Halt("a command of a later feature level than the one in force".to_owned()));
         }
@@ -51,30 +51,30 @@ impl Business for Wallets {
         let key = movement_key(
             namespace,
             &command,
-            if is_operator_debit { Kind::Correction } else { command.kind() },
+            if is_operator_debit { MovementKind::Correction } else { command.kind() },
             command.refund_number,
         );
         // Only tests inject this bug, to check that they detect a double debit.
         let skips_duplicate_check =
-            injected_bugs::is_enabled(Bug::MovesMoneyEveryTime) && command.kind() == Kind::Debit;
+            injected_bugs::is_enabled(Bug::MovesMoneyEveryTime) && command.kind() == MovementKind::Debit;
         if let Some(movement) = cx.get::<Movement>("movement", &key)?.filter(|_| !skips_duplicate_check) {
             if (movement.kind, movement.won) != (command.kind, command.won) {
                 return Err(Refusal::already_exists(if is_operator_debit { "debit" } else { "charge" }).into());
             }
             return Ok(CommandOutcome {
                 log_index: movement.log_index,
-                time: movement.at,
+                decided_at_ms: movement.at,
                 ..CommandOutcome::replayed(Answer { wallet, movement })
             });
         }
         // `None`: the balance is too low for the debit.
         let balance_won = match command.kind() {
-            Kind::Charge => Some(post_charge(cx, &wallet, &command)?),
-            Kind::Debit => wallet.balance_won.checked_sub(command.won),
-            Kind::Refund => Some(record_refund(cx, &wallet, &command)?),
-            Kind::Correction => Some(post_operator_debit(cx, &wallet, &command, Account::Payer)?),
-            Kind::Payout => Some(post_operator_debit(cx, &wallet, &command, Account::Refunded)?),
-            Kind::Unspecified => {
+            MovementKind::Charge => Some(post_charge(cx, &wallet, &command)?),
+            MovementKind::Debit => wallet.balance_won.checked_sub(command.won),
+            MovementKind::Refund => Some(record_refund(cx, &wallet, &command)?),
+            MovementKind::Correction => Some(post_operator_debit(cx, &wallet, &command, Account::Payer)?),
+            MovementKind::Payout => Some(post_operator_debit(cx, &wallet, &command, Account::Refunded)?),
+            MovementKind::Unspecified => {
                 return Err(DomainError::Halt("a command about wallets that this build does not know".into()));
             }
         };
@@ -82,14 +82,14 @@ impl Business for Wallets {
             kind: command.kind,
             reference: command.reference,
             won: command.won,
-            refused: balance_won.is_none(),
+            is_rejected_for_low_balance: balance_won.is_none(),
             balance_won: balance_won.unwrap_or(wallet.balance_won),
             at: cx.now().as_millis(),
             log_index: cx.log_index(),
             refunded_won: 0,
         };
         cx.put(&key, &movement)?;
-        if !movement.refused {
+        if !movement.is_rejected_for_low_balance {
             update_balance(cx, &mut wallet, &movement)?;
         }
         Ok(CommandOutcome::applied(Answer { wallet, movement }))
@@ -99,9 +99,9 @@ impl Business for Wallets {
 /// Validates a command.
 pub fn check_command(command: &Command) -> Result<(), Refusal> {
     check_user_id("user_id", &command.user)?;
-    if command.kind() == Kind::Charge {
+    if command.kind() == MovementKind::Charge {
         // A charge id has the same format as a user id.
-        check_user_id("charge_id", &command.id)?;
+        check_user_id("charge_id", &command.deduplication_id)?;
     }
     if !(1..=PAYMENT_WON_MAX).contains(&command.won) {
         return Err(Refusal::invalid("amount_won", format!("1 to 100,000,000, got {}", command.won)));
@@ -111,8 +111,12 @@ pub fn check_command(command: &Command) -> Result<(), Refusal> {
 
 /// Returns the key under which a command's movement is stored, and its duplicates are found. `refund_number` numbers
 /// the partial refunds of a debit, and is 0 for the debit itself.
-fn movement_key(namespace: &str, command: &Command, kind: Kind, refund_number: u32) -> Vec<u8> {
-    keys::wallet_movement(namespace, &command.user, &format!("{} {refund_number} {}", kind as i32, command.id))
+fn movement_key(namespace: &str, command: &Command, kind: MovementKind, refund_number: u32) -> Vec<u8> {
+    keys::wallet_movement(
+        namespace,
+        &command.user,
+        &format!("{} {refund_number} {}", kind as i32, command.deduplication_id),
+    )
 }
 
 /// Posts a charge to the ledger and returns the new balance. Debits and refunds of orders are posted in the payment's
@@ -137,7 +141,7 @@ fn post_operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to:
     let Some(balance_won) = wallet.balance_won.checked_sub(command.won) else {
         let text = format!("the wallet has {} of {} won", wallet.balance_won, command.won);
         let details = [Detail::text("balanceWon", wallet.balance_won)];
-        return Err(Refusal::with_reason("INSUFFICIENT_BALANCE", text, details).into());
+        return Err(Refusal::from_public_reason("INSUFFICIENT_BALANCE", text, details).into());
     };
     ledger::post_movement(cx, &command.reference, Account::Wallet, to, command.won)?;
     Ok(balance_won)
@@ -146,9 +150,10 @@ fn post_operator_debit(cx: &mut Context, wallet: &Wallet, command: &Command, to:
 /// Records a refund on its debit and returns the new balance. That may exceed the limit of a wallet, because the money
 /// is owed.
 fn record_refund(cx: &mut Context, wallet: &Wallet, command: &Command) -> Result<u64, DomainError> {
-    let key = movement_key(cx.namespace(), command, Kind::Debit, 0);
+    let key = movement_key(cx.namespace(), command, MovementKind::Debit, 0);
     let debit = cx.get::<Movement>("movement", &key)?;
-    let debit = debit.filter(|debit| !debit.refused && debit.refunded_won + command.won <= debit.won);
+    let debit =
+        debit.filter(|debit| !debit.is_rejected_for_low_balance && debit.refunded_won + command.won <= debit.won);
     let mut debit = debit.ok_or_else(|| Refusal::invalid("amount_won", "no more than was taken from this wallet"))?;
     debit.refunded_won += command.won;
     cx.put(&key, &debit)?;
@@ -184,22 +189,22 @@ pub fn get_accepted_debit(
     user: &str,
     id: &str,
 ) -> Result<Option<Movement>, StoreError> {
-    let command = Command { user: user.to_owned(), id: id.to_owned(), ..Command::default() };
+    let command = Command { user: user.to_owned(), deduplication_id: id.to_owned(), ..Command::default() };
     let movement: Option<Movement> =
-        stored::read(rows, "movement", &movement_key(namespace, &command, Kind::Debit, 0))?;
-    Ok(movement.filter(|debit| !debit.refused))
+        stored::read(rows, "movement", &movement_key(namespace, &command, MovementKind::Debit, 0))?;
+    Ok(movement.filter(|debit| !debit.is_rejected_for_low_balance))
 }
 
 /// Visits the debits and refunds of all wallets, each with its namespace, its user and the id of the debit.
-pub fn for_each_order_movement(
+pub fn for_each_debit_and_refund(
     rows: &dyn Read,
     mut visit: impl FnMut(String, String, String, Movement),
 ) -> Result<(), StoreError> {
     let mut result = Ok(());
     rows.scan(&[keys::WALLET_MOVEMENT], &[keys::WALLET_MOVEMENT + 1], &mut |key, value| {
         result = stored::decode("movement", value).map(|movement: Movement| {
-            if matches!(movement.kind(), Kind::Debit | Kind::Refund) {
-                let (user, name) = keys::text_fields(key);
+            if matches!(movement.kind(), MovementKind::Debit | MovementKind::Refund) {
+                let (user, name) = keys::two_texts_after_namespace(key);
                 // `name` is "KIND REFUND_NUMBER ID", as `movement_key` writes it.
                 let id = name.splitn(3, ' ').nth(2).unwrap_or_default().to_owned();
                 visit(keys::namespace_of(key), user, id, movement);

@@ -15,7 +15,7 @@ pub struct Wallet {
 /// The reason for a change of a balance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
-pub enum Kind {
+pub enum MovementKind {
     /// Never stored.
     Unspecified = 0,
     /// The user tops up the wallet.
@@ -33,16 +33,16 @@ pub enum Kind {
 /// A change of a balance, or a rejected debit. It is stored, so that a duplicate command gets the same result.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Movement {
-    #[prost(enumeration = "Kind", tag = "1")]
+    #[prost(enumeration = "MovementKind", tag = "1")]
     pub kind: i32,
-    /// The id of the top-up ([`Kind::Charge`]), or of the payment.
+    /// The id of the top-up ([`MovementKind::Charge`]), or of the payment.
     #[prost(string, tag = "2")]
     pub reference: String,
     #[prost(uint64, tag = "3")]
     pub won: u64,
     /// True for a debit that was rejected because the balance was too low.
     #[prost(bool, tag = "4")]
-    pub refused: bool,
+    pub is_rejected_for_low_balance: bool,
     /// The balance after the movement.
     #[prost(uint64, tag = "5")]
     pub balance_won: u64,
@@ -60,13 +60,13 @@ pub struct Movement {
 /// Moves money into a wallet or out of it, once.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Command {
-    #[prost(enumeration = "Kind", tag = "1")]
+    #[prost(enumeration = "MovementKind", tag = "1")]
     pub kind: i32,
     #[prost(string, tag = "2")]
     pub user: String,
     /// The id that identifies a duplicate request. A refund has the id of its debit.
     #[prost(string, tag = "3")]
-    pub id: String,
+    pub deduplication_id: String,
     /// The number of a partial refund; 0 for a debit.
     #[prost(uint32, tag = "4")]
     pub refund_number: u32,

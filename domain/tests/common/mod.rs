@@ -3,10 +3,10 @@
 use std::fmt::Debug;
 
 use bytes::Bytes;
-use domain::{Command, Kind, Refusal, Reply, stored};
+use domain::{Command, CommandKind, Refusal, Reply, stored};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{self, Business, DeliveryRef, Token};
+use scheduler::command::{self, Business, DeliveryRef, FencingToken};
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::memory::MemoryStore;
 use scheduler::time::Timestamp;
@@ -31,7 +31,7 @@ impl Work {
             namespace: SHOP.into(),
             id: self.id.clone(),
             generation: self.generation,
-            token: Some(Token { epoch: 1, term: 1, counter: self.generation + u64::from(self.attempt) }),
+            token: Some(FencingToken { epoch: 1, term: 1, counter: self.generation + u64::from(self.attempt) }),
             attempt: self.attempt,
             executor: "e-1".into(),
         })
@@ -43,8 +43,8 @@ pub fn fired(store: &MemoryStore, until: Timestamp) -> Vec<Work> {
     let mut found = Vec::new();
     for topic in read::topics(store).expect("read") {
         for class in Class::DELIVERABLE {
-            let (lane, end) = (LaneId::new(topic.id, class), Position::end_of(until));
-            let rows = read::due_rows(store, lane, Position::MIN, end, 10_000, 1 << 26).expect("read");
+            let (lane, end) = (LaneId::new(topic.id, class), Position::last_possible_at(until));
+            let rows = read::fired_unfinished_rows(store, lane, Position::MIN, end, 10_000, 1 << 26).expect("read");
             found.extend(rows.rows.into_iter().map(|row| Work {
                 id: row.id,
                 topic: topic.name.clone(),
@@ -57,12 +57,12 @@ pub fn fired(store: &MemoryStore, until: Timestamp) -> Vec<Work> {
     found
 }
 
-pub fn encoded(kind: Kind) -> Bytes {
+pub fn encoded(kind: CommandKind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
-pub fn business(kind: Kind) -> command::Kind {
-    command::Kind::Business(Business { namespace: SHOP.into(), body: encoded(kind) })
+pub fn business(kind: CommandKind) -> command::CommandKind {
+    command::CommandKind::Business(Business { namespace: SHOP.into(), body: encoded(kind) })
 }
 
 /// Decodes the reply to a business command.

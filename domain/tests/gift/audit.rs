@@ -1,13 +1,14 @@
 //! The audit log.
 
-use domain::audit::{self, Audit, Entry, WriteEntry};
-use domain::{BusinessCommand, Kind};
+use domain::audit::{self, AuditBusiness, Entry, WriteEntry};
+use domain::{BusinessCommand, CommandKind};
 
 use crate::world::*;
 
 fn write(world: &mut World, entry: Entry) -> Entry {
-    let reply = world.ask(Kind::Business(BusinessCommand::wrap::<Audit>(&WriteEntry { entry, retention_ms: 1_000 })));
-    reply.expect("written").decode_business_answer::<Audit>().expect("an answer").answer
+    let reply = world
+        .ask(CommandKind::Business(BusinessCommand::wrap::<AuditBusiness>(&WriteEntry { entry, retention_ms: 1_000 })));
+    reply.expect("written").decode_business_answer::<AuditBusiness>().expect("an answer").answer
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use domain::gift::{Party, Reserve};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Domains, Kind, keys};
-use scheduler::keys::{FIRE_RECORD, HISTORY, META};
+use domain::{CommandKind, Domains, keys};
+use scheduler::keys::{FIRE_RECORD, INDIVIDUALLY_ENDED_INDEX, META};
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
@@ -24,7 +24,7 @@ fn live(world: &mut World, id: &str) {
     let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });
     let command = Reserve { recipient, ..world.reserve(id) };
     let send_at = command.send_at;
-    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     tell(world);
     world.pass_to(send_at);
@@ -70,7 +70,7 @@ fn a_gift_keeps_to_its_budget_of_rows_and_bytes() {
     let all = tables.values().fold((0, 0), |sum, table| (sum.0 + table.0, sum.1 + table.1));
     let gift = tables[&keys::gift(SHOP, "gift-2")[0]];
     let budget = [(47, 5_328), (4, 1_998), (4, 227)];
-    let found = [all, gift, tables[&HISTORY]];
+    let found = [all, gift, tables[&INDIVIDUALLY_ENDED_INDEX]];
     assert!(
         found.iter().zip(budget).all(|(found, most)| found.0 <= most.0 && found.1 <= most.1),
         "{found:?}: {tables:?}"

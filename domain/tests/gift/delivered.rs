@@ -4,7 +4,7 @@ use domain::gift::{Accept, Edit, Party, ResolveSend, SendCheckResult, SendWork, 
 use domain::notification::{Channel, Notice, NotificationKind, NotificationReport};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
@@ -21,7 +21,7 @@ fn taken_for(level: u32, recipient: Party) -> World {
     let mut world = World::at_level(level);
     let command = domain::gift::Reserve { recipient: Some(recipient), ..world.reserve("g1") };
     let send_at = command.send_at;
-    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.pass_to(send_at);
     let (work, turn) = (world.work(Purpose::Send), world.begin("g1", 1));
@@ -30,9 +30,9 @@ fn taken_for(level: u32, recipient: Party) -> World {
     world
 }
 
-fn resolve_send(found: SendCheckResult) -> Kind {
+fn resolve_send(found: SendCheckResult) -> CommandKind {
     let (provider_id, by) = ("m-1".into(), "provider".into());
-    Kind::ResolveSend(ResolveSend {
+    CommandKind::ResolveSend(ResolveSend {
         gift: "g1".into(),
         check_result: found.into(),
         provider_id,
@@ -66,8 +66,8 @@ fn an_undelivered_message_uses_the_next_channel_and_then_needs_manual_review() {
 
 #[test]
 fn a_failure_of_the_account_costs_no_channel_for_a_day() {
-    let Kind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!() };
-    let report = Kind::ResolveSend(ResolveSend { is_account_error: true, ..report });
+    let CommandKind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!() };
+    let report = CommandKind::ResolveSend(ResolveSend { is_account_error: true, ..report });
     let both = [Channel::Kakao, Channel::Sms];
     for (level, expected) in [
         (LEVEL_0_4, vec![vec![Channel::Sms]]),
@@ -103,7 +103,7 @@ fn a_gift_that_arrived_or_ended_needs_no_further_step() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
         .expect("passed on");
     world.told();
     let find = world.wait_for(Purpose::CheckSend);
@@ -120,7 +120,7 @@ fn a_message_that_is_unconfirmed_at_the_last_check_goes_to_manual_review() {
         [(FEATURE_LEVEL, false, true), (FEATURE_LEVEL, true, false), (LEVEL_0_2, false, false)]
     {
         let mut world = taken_for(level, friend());
-        let accept = Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() });
+        let accept = CommandKind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() });
         if accepted {
             world.ask(accept.clone()).expect("accepted");
             world.told();
@@ -141,7 +141,7 @@ fn only_the_message_to_the_current_holder_starts_a_review() {
     let mut world = taken_for(FEATURE_LEVEL, friend());
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
         .expect("transferred");
     assert!(world.ask(resolve_send(SendCheckResult::Unknown)).expect("about the first holder").replayed);
     let news = world.notify();
@@ -157,7 +157,7 @@ fn is_link_undelivered(level: u32) -> World {
     world.told();
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
         .expect("passed on");
     let news = world.notify();
     world.failed(&news);
@@ -184,9 +184,9 @@ fn a_gift_needs_manual_review_until_its_link_arrives() {
     // A reminder's trigger also becomes a dead letter and is requeued. The link is still undelivered.
     let mut world = is_link_undelivered(FEATURE_LEVEL);
     world.all_die(Purpose::Remind);
-    let (namespace, id) = (SHOP.into(), world.gift("g1").lifetime_timer_id);
+    let (namespace, id) = (SHOP.into(), world.gift("g1").reminder_or_expiry_trigger_id);
     let requeue = scheduler::command::Requeue { namespace, id, ..Default::default() };
-    world.entry(vec![scheduler::command::Kind::Requeue(requeue)]);
+    world.entry(vec![scheduler::command::CommandKind::Requeue(requeue)]);
     let remind = world.wait_for(Purpose::Remind);
     world.run_internal(&remind);
     assert!(world.gift("g1").needs_review && world.gift("g1").trouble.contains("reached nobody"));
@@ -205,34 +205,37 @@ fn it_can_be_given_to_another_address() {
         ("recipient", Edit { send_at: world.now + DAY, ..good.clone() }),
         ("draw", Edit { secrets: None, ..good.clone() }),
     ] {
-        let refusal = world.ask(Kind::Edit(wrong)).expect_err(field);
+        let refusal = world.ask(CommandKind::Edit(wrong)).expect_err(field);
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
     }
     let by_sender = Edit { expected_sender_id: "kim".into(), ..good.clone() };
-    assert_eq!(world.ask(Kind::Edit(by_sender)).expect_err("it is somebody else's by now").reason(), Reason::TooLate);
+    assert_eq!(
+        world.ask(CommandKind::Edit(by_sender)).expect_err("it is somebody else's by now").reason(),
+        Reason::TooLate
+    );
 
-    world.ask(Kind::Edit(good.clone())).expect("given to another address");
+    world.ask(CommandKind::Edit(good.clone())).expect("given to another address");
     let gift = world.gift("g1");
     assert_eq!((gift.needs_review, gift.trouble.as_str(), gift.recipient()), (false, "", &friend()));
     let news = world.notify();
     let notice = Notice::decode(news.payload.clone()).expect("a notice");
     assert_eq!((notice.news(), notice.holder, notice.to), (NotificationKind::Arrived, 3, Some(friend())));
     assert_eq!(
-        world.ask(Kind::Accept(Accept { link_hash: void, ..Accept::default() })).expect_err("void").field,
+        world.ask(CommandKind::Accept(Accept { link_hash: void, ..Accept::default() })).expect_err("void").field,
         "link"
     );
     assert!(domain::gift::get_by_code_hash(&world.store, SHOP, &old_code).expect("read").is_none());
     world.done(&news, Some(told(&news, Channel::Sms as i32, true)));
     // The link was delivered, so the gift belongs to that recipient from now on.
-    let refusal = world.ask(Kind::Edit(good)).expect_err("sent");
+    let refusal = world.ask(CommandKind::Edit(good)).expect_err("sent");
     assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Sent));
     let mut old = is_link_undelivered(LEVEL_0_1);
     let again = Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: Some(old.draw()), ..Edit::default() };
-    assert_eq!(old.ask(Kind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
+    assert_eq!(old.ask(CommandKind::Edit(again)).expect_err("as the first release").reason(), Reason::WrongState);
 }
 
 fn accept(world: &mut World) {
-    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
     world.told();
 }
 
@@ -248,7 +251,12 @@ fn fail_a_resend(world: &mut World) {
 
 fn redirect(world: &mut World) -> Result<domain::Reply, domain::Refusal> {
     let draw = Some(world.draw());
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(friend()), secrets: draw, ..Edit::default() }))
+    world.ask(CommandKind::Edit(Edit {
+        gift_id: "g1".into(),
+        recipient: Some(friend()),
+        secrets: draw,
+        ..Edit::default()
+    }))
 }
 
 #[test]
@@ -277,10 +285,10 @@ fn a_resend_still_falls_back_after_the_arrival() {
     for (channel, id) in [(Channel::Kakao, "m-2"), (Channel::Sms, "m-3")] {
         let work = world.notify();
         assert_eq!(work.notice().channels().next(), Some(channel));
-        let Kind::ReportNotification(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
-        world.done(&work, Some(Kind::ReportNotification(NotificationReport { provider_id: id.into(), ..told })));
-        let Kind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!("a report") };
-        world.ask(Kind::ResolveSend(ResolveSend { provider_id: id.into(), ..report })).expect("applied");
+        let CommandKind::ReportNotification(told) = told(&work, channel.into(), true) else { unreachable!("a result") };
+        world.done(&work, Some(CommandKind::ReportNotification(NotificationReport { provider_id: id.into(), ..told })));
+        let CommandKind::ResolveSend(report) = resolve_send(SendCheckResult::NotSent) else { unreachable!("a report") };
+        world.ask(CommandKind::ResolveSend(ResolveSend { provider_id: id.into(), ..report })).expect("applied");
     }
     assert_eq!((world.gift("g1").needs_review, world.told()), (false, vec![]));
 }
@@ -316,7 +324,7 @@ fn a_new_holder_does_not_inherit_the_arrival() {
     accept(&mut world);
     let (link, to, draw) = (world.link("g1"), Some(mistyped()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link, to, secrets: draw, ..Transfer::default() }))
         .expect("transferred");
     confirm(&mut world);
     world.failed(&world.notify());
@@ -332,6 +340,8 @@ fn an_accepted_gift_that_an_earlier_release_marked_is_not_redirected() {
     assert!(world.gift("g1").needs_review);
     world.level = FEATURE_LEVEL;
     assert_eq!(redirect(&mut world).expect_err("accepted").reason(), Reason::TooLate);
-    world.ask(Kind::Business(domain::BusinessCommand::wrap::<domain::gift::Level4Cleanup>(&()))).expect("applied");
+    world
+        .ask(CommandKind::Business(domain::BusinessCommand::wrap::<domain::gift::Level4CleanupBusiness>(&())))
+        .expect("applied");
     assert!(!world.gift("g1").needs_review);
 }

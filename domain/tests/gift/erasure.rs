@@ -1,16 +1,16 @@
 //! An erased person is in no row, the scheduler's included. These tests search the raw bytes.
 
 use domain::gift::{
-    self, Accept, BeginSend, Cancel, Edit, GiftPrivacyBusiness, GiftSupportBusiness, Level4Cleanup, Party,
+    self, Accept, BeginSend, Cancel, Edit, GiftPrivacyBusiness, GiftSupportBusiness, Level4CleanupBusiness, Party,
     PersonIdentifier, PrivacyAction, PrivacyCommand, Redeem, Reserve, SendAttempt, State, SupportAction,
     SupportCommand, Transfer,
 };
 use domain::notification::{Channel, NOTIFICATIONS_PER_GIFT_MAX, NotificationKind, NotificationStatus};
 use domain::payment::{Outcome, RefundOutcome, ResolveRefund, SettleRefund};
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind};
+use domain::{BusinessCommand, CommandKind};
 use scheduler::command::run_codec::{self, Success};
-use scheduler::command::{CompleteRun, Fail, Kind as Asked};
+use scheduler::command::{CommandKind as Asked, CompleteRun, Fail};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
@@ -60,7 +60,7 @@ fn assert_gone(world: &World, person: &Party) {
 
 /// Erases a person as a leader does, and returns the gifts that it found.
 fn erase(world: &mut World, person: &PersonIdentifier) -> Vec<String> {
-    let (gifts, next) = person.find_gifts(&world.store, SHOP, "").expect("read");
+    let (gifts, next) = person.find_page_of_gifts(&world.store, SHOP, "").expect("read");
     assert_eq!(next, None);
     for recipient in [true, false] {
         let erase = person.erase_command(&world.store, SHOP, &gifts, recipient).expect("read");
@@ -68,7 +68,7 @@ fn erase(world: &mut World, person: &PersonIdentifier) -> Vec<String> {
             BusinessCommand::wrap::<GiftPrivacyBusiness>(&PrivacyCommand { kind: Some(PrivacyAction::Erase(erase)) });
         assert!(
             world
-                .ask(Kind::Business(command))
+                .ask(CommandKind::Business(command))
                 .expect("applied")
                 .decode_business_answer::<GiftPrivacyBusiness>()
                 .expect("an answer")
@@ -80,7 +80,7 @@ fn erase(world: &mut World, person: &PersonIdentifier) -> Vec<String> {
 
 fn pay(world: &mut World, id: &str, sender: Party, recipient: Party) {
     let command = Reserve { sender: Some(sender), recipient: Some(recipient), ..world.reserve(id) };
-    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
 }
 
@@ -91,13 +91,13 @@ fn send(world: &mut World) {
     let error = format!("no account for {}", world.gift("g1").recipient().phone);
     let rejected = vec![SendAttempt { channel: Channel::Kakao.into(), error, ..SendAttempt::default() }];
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
-    let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+    let turn = world.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn");
     world.done(&work, Some(sent("g1", 1, turn.channel)));
 }
 
 fn resend(world: &mut World) -> Work {
     let command = SupportCommand { gift_id: "g1".into(), kind: Some(SupportAction::Resend(())), ..Default::default() };
-    world.ask(Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))).expect("resent");
+    world.ask(CommandKind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))).expect("resent");
     let newest = world.all_fired().into_iter().filter(|work| work.purpose() == Purpose::Notify);
     newest.max_by_key(|work| work.generation).expect("a notification")
 }
@@ -125,13 +125,13 @@ fn busy(level: u32) -> World {
 fn transfer(world: &mut World) {
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(eve()), secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link, to: Some(eve()), secrets: draw, ..Transfer::default() }))
         .expect("transferred");
 }
 
 fn redeem(world: &mut World) {
-    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
-    world.ask(Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
+    world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), ..Accept::default() })).expect("accepted");
+    world.ask(CommandKind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
 }
 
 #[test]
@@ -164,7 +164,7 @@ fn an_erased_recipient_goes_as_soon_as_the_gift_cannot_be_used() {
     erase(&mut world, &PersonIdentifier::Phone(bob().phone));
     assert_eq!(world.gift("g1").recipient, Some(bob()));
     world.pass_to(world.gift("g1").expires_at);
-    world.ask(Kind::Expire(gift::Expire { gift_id: "g1".into() })).expect("expired");
+    world.ask(CommandKind::Expire(gift::Expire { gift_id: "g1".into() })).expect("expired");
     assert_eq!(world.state("g1"), State::Expired);
     assert_gone(&world, &bob());
     assert!(!is_stored(&world, MESSAGE));
@@ -180,7 +180,9 @@ fn a_replaced_recipient_is_gone_without_an_erasure() {
 
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    world
+        .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() }))
+        .expect("edited");
     assert_gone(&world, &bob());
     assert_eq!(world.told(), [NotificationKind::Reserved]);
 }
@@ -213,7 +215,7 @@ fn an_address_is_erased_from_exactly_the_gifts_that_a_search_finds() {
             [("both", as_sender(), bob()), ("from", as_sender(), eve()), ("none", ann(), eve()), ("to", ann(), bob())]
         {
             pay(&mut world, id, sender, recipient);
-            world.ask(Kind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(CommandKind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
             world.refund(id, RefundOutcome::Done);
         }
         let search = |world: &World| -> Vec<String> {
@@ -241,13 +243,15 @@ fn a_number_is_found_in_a_kakao_address_and_an_id_in_a_recipient() {
         ] {
             let mut world = World::at_level(level);
             pay(&mut world, "g1", ann(), recipient);
-            world.ask(Kind::Business(BusinessCommand::wrap::<gift::IndexBackfill>(&()))).expect("indexed");
+            world
+                .ask(CommandKind::Business(BusinessCommand::wrap::<gift::IndexBackfillBusiness>(&())))
+                .expect("indexed");
             world.level = FEATURE_LEVEL;
             if level == LEVEL_0_3 {
-                world.ask(Kind::Business(BusinessCommand::wrap::<Level4Cleanup>(&()))).expect("applied");
+                world.ask(CommandKind::Business(BusinessCommand::wrap::<Level4CleanupBusiness>(&()))).expect("applied");
             }
             assert_eq!(erase(&mut world, &person), ["g1"]);
-            world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
             assert_gone(&world, &bob());
             assert!(!is_stored(&world, &by_kakao.kakao) && world.gift("g1").sender == Some(ann()));
         }
@@ -262,7 +266,7 @@ fn the_pages_of_an_id_have_every_gift_once() {
     let reservation = |number: usize| {
         let (sender, recipient) = people(number);
         let id = format!("g{number}");
-        business(Kind::Reserve(Reserve {
+        business(CommandKind::Reserve(Reserve {
             sender: Some(sender),
             recipient: Some(recipient),
             ..reserve(&id, START + DAY)
@@ -271,7 +275,8 @@ fn the_pages_of_an_id_have_every_gift_once() {
     world.entry((0..240).map(reservation).collect());
     let (mut ids, mut next) = (Vec::new(), Some(String::new()));
     while let Some(after) = next {
-        let (gifts, rest) = PersonIdentifier::Id(ann().id).find_gifts(&world.store, SHOP, &after).expect("read");
+        let (gifts, rest) =
+            PersonIdentifier::Id(ann().id).find_page_of_gifts(&world.store, SHOP, &after).expect("read");
         assert!(gifts.len() <= gift::ERASE_GIFTS_MAX);
         ids.extend(gifts.into_iter().map(|gift| gift.id));
         next = rest;
@@ -290,7 +295,7 @@ fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
         pay(&mut world, "g1", ann(), bob());
         erase(&mut world, &PersonIdentifier::Phone(bob().phone));
         let edit = Edit { gift_id: "g1".into(), recipient: Some(to.clone()), ..Edit::default() };
-        world.ask(Kind::Edit(edit)).expect("edited");
+        world.ask(CommandKind::Edit(edit)).expect("edited");
         send(&mut world);
         assert!(is_stored(&world, MESSAGE));
         redeem(&mut world);
@@ -303,15 +308,15 @@ fn the_erasure_of_a_recipient_does_not_pass_to_another_person() {
 fn the_error_and_the_note_of_a_manual_refund_go_with_the_sender() {
     let mut world = World::default();
     pay(&mut world, "g1", ann(), bob());
-    world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
     let (payment, error) = ("g1".to_owned(), format!("the card of {} is closed", ann().name));
     let refused = SettleRefund { payment, outcome: RefundOutcome::Refused.into(), error, ..SettleRefund::default() };
     let work = world.wait_for(Purpose::Refund);
-    world.done(&work, Some(Kind::SettleRefund(refused)));
+    world.done(&work, Some(CommandKind::SettleRefund(refused)));
     erase(&mut world, &PersonIdentifier::Id(ann().id));
     assert_eq!(world.gift("g1").sender, Some(ann()), "the operator must reach the sender");
     let note = format!("paid to the account of {}", ann().name);
-    world.ask(Kind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
+    world.ask(CommandKind::ResolveRefund(ResolveRefund { note, ..resolve_refund("g1") })).expect("resolved");
     assert_gone(&world, &ann());
     assert!(world.gift("g1").events.iter().any(|event| event.what == "lee gave the money back"));
 }
@@ -323,7 +328,9 @@ fn a_notification_that_was_completed_in_a_run_loses_its_payload() {
     let work = world.notify();
     world.entry(vec![Asked::CompleteRun(run_of(&world, &work))]);
     assert_eq!(world.news(), []);
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() })).expect("edited");
+    world
+        .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient: Some(eve()), ..Edit::default() }))
+        .expect("edited");
     assert_gone(&world, &bob());
     erase(&mut world, &PersonIdentifier::Id(ann().id));
     send(&mut world);
@@ -376,7 +383,7 @@ fn the_cleanup_completes_the_erasures_of_level_3() {
         assert!(traces(&world, &person).contains(&person.phone), "level 3 keeps its rules");
         world.level = FEATURE_LEVEL;
         assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(false));
-        world.ask(Kind::Business(BusinessCommand::wrap::<Level4Cleanup>(&()))).expect("applied");
+        world.ask(CommandKind::Business(BusinessCommand::wrap::<Level4CleanupBusiness>(&()))).expect("applied");
         assert_gone(&world, &person);
         assert_eq!(gift::is_level_4_cleanup_complete(&world.store), Ok(true));
     }

@@ -4,7 +4,7 @@ use domain::gift::{Cancel, Edit, Party, Redeem, SendUnknown, State, Transfer};
 use domain::payment::{Outcome, RefundOutcome};
 use domain::product::{Product, PutProduct};
 use domain::triggers::Purpose;
-use domain::{Kind, stored};
+use domain::{CommandKind, stored};
 use golden::Golden;
 use scheduler::read;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
@@ -28,7 +28,7 @@ fn payload(event: &Work) -> Value {
 fn names(world: &World) -> Vec<String> {
     let name = |event: Work| {
         let name = payload(&event)["event"].as_str().expect("a name").to_owned();
-        let content = read::get(&world.store, SHOP, &event.id).expect("read").and_then(|view| view.content);
+        let content = read::get_trigger(&world.store, SHOP, &event.id).expect("read").and_then(|view| view.content);
         let labels: Vec<_> = content.expect("content").labels.into_iter().map(|it| [it.key, it.value]).collect();
         assert_eq!(labels, [["event", name.as_str()], ["gift", "g1"]]);
         assert_eq!(event.topic, "gift-events");
@@ -41,12 +41,12 @@ fn names(world: &World) -> Vec<String> {
 fn redeem(world: &mut World) {
     let command =
         Redeem { code_hash: world.code("g1"), request_id: request(1), shop: "종로점".into(), ..Redeem::default() };
-    world.ask(Kind::Redeem(command)).expect("used");
+    world.ask(CommandKind::Redeem(command)).expect("used");
 }
 
 fn put(world: &mut World, topic: &str) -> Result<Product, String> {
     let product = Some(Product { topic: topic.into(), ..coffee() });
-    let reply = world.ask(Kind::PutProduct(PutProduct { product, expected_version: 0 }));
+    let reply = world.ask(CommandKind::PutProduct(PutProduct { product, expected_version: 0 }));
     reply.map(|reply| reply.product.expect("a product")).map_err(|refusal| refusal.field)
 }
 
@@ -56,7 +56,7 @@ fn a_used_gift_has_one_event_for_each_change() {
     world.accepted("g1");
     let (to, draw) = (Some(Party { name: "하니".into(), ..friend() }), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(2), to, secrets: draw }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(2), to, secrets: draw }))
         .expect("transferred");
     redeem(&mut world);
     // This is a retry.
@@ -78,8 +78,10 @@ fn a_used_gift_has_one_event_for_each_change() {
 fn a_cancellation_and_its_refund_have_events_but_an_edit_has_none() {
     let mut world = with_topic();
     world.paid("g1");
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), send_at: START + 2 * DAY, ..Edit::default() })).expect("edited");
-    world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
+    world
+        .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), send_at: START + 2 * DAY, ..Edit::default() }))
+        .expect("edited");
+    world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
     world.refund("g1", RefundOutcome::Done);
     assert_eq!(names(&world), ["gift.reserved", "gift.cancelled", "gift.refunded"]);
     assert_eq!(payload(&world.events()[1])["sendAt"], "2027-01-17T08:00:00Z");
@@ -114,7 +116,10 @@ fn failures_have_events() {
     world.paid("g1");
     let work = world.wait_for(Purpose::Send);
     world.begin("g1", 1);
-    world.done(&work, Some(Kind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..SendUnknown::default() })));
+    world.done(
+        &work,
+        Some(CommandKind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..SendUnknown::default() })),
+    );
     assert_eq!(names(&world), ["gift.reserved", "gift.send_unknown"]);
 }
 
@@ -159,12 +164,12 @@ fn the_topic_is_ignored_below_feature_level_3() {
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/gift-events"));
-    golden.bytes("product", &stored::encode(&Product { topic: "gift-events".into(), ..coffee() }));
+    golden.assert_matches_and_read("product", &stored::encode(&Product { topic: "gift-events".into(), ..coffee() }));
     let mut world = with_topic();
     world.accepted("g1");
     redeem(&mut world);
     let used = world.events().pop().expect("an event");
-    golden.bytes("id", used.id.as_bytes());
-    golden.bytes("used", &used.payload);
-    golden.done();
+    golden.assert_matches_and_read("id", used.id.as_bytes());
+    golden.assert_matches_and_read("used", &used.payload);
+    golden.assert_all_files_used();
 }

@@ -1,6 +1,6 @@
 //! Facts that end the doubt about an e-mail: the late report of its executor, and the use of its link.
 
-use domain::Kind;
+use domain::CommandKind;
 use domain::gift::{Accept, BeginSend, Party, Reserve, ResolveSend, SendCheckResult, SendUnknown, State};
 use domain::notification::NotificationKind;
 use domain::payment::Outcome;
@@ -16,12 +16,12 @@ fn resumed(level: u32, recipient: Party) -> World {
     let mut world = World::at_level(level);
     let command = Reserve { recipient: Some(recipient), ..world.reserve("g1") };
     let send_at = command.send_at;
-    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.pass_to(send_at);
     for nonce in NONCES {
         let command = BeginSend { nonce, ..world.begin_send("g1", 1) };
-        world.ask(Kind::BeginSend(command)).expect("a turn");
+        world.ask(CommandKind::BeginSend(command)).expect("a turn");
     }
     world
 }
@@ -33,15 +33,16 @@ fn correspondent() -> Party {
 fn in_review(level: u32) -> World {
     let mut world = resumed(level, correspondent());
     let work = world.work(Purpose::Send);
-    world.done(&work, Some(Kind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..Default::default() })));
+    world
+        .done(&work, Some(CommandKind::SendUnknown(SendUnknown { gift: "g1".into(), round: 1, ..Default::default() })));
     let find = world.wait_for(Purpose::CheckSend);
     world.done(&find, Some(report(SendCheckResult::Unknown, 0)));
     assert!(world.told().contains(&NotificationKind::Attention));
     world
 }
 
-fn report(found: SendCheckResult, nonce: u64) -> Kind {
-    Kind::ResolveSend(ResolveSend { gift: "g1".into(), check_result: found.into(), nonce, ..Default::default() })
+fn report(found: SendCheckResult, nonce: u64) -> CommandKind {
+    CommandKind::ResolveSend(ResolveSend { gift: "g1".into(), check_result: found.into(), nonce, ..Default::default() })
 }
 
 #[test]
@@ -85,7 +86,7 @@ fn the_recipient_of_a_gift_in_review_can_accept_it() {
     ] {
         let mut world = in_review(level);
         let is_rejected =
-            world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: request(1) })).is_err();
+            world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: request(1) })).is_err();
         assert_eq!((world.state("g1"), world.gift("g1").needs_review, world.told()), (state, is_rejected, news));
     }
 }

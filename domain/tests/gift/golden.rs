@@ -14,7 +14,7 @@ use domain::shop::{
     AddTerminal, AttemptDecision, CountAttempt, CountedAttempt, ForgetAttempt, PutShop, RevokeTerminal, Shop, Terminal,
     UnlockTerminal,
 };
-use domain::{Command, Kind, Refusal, Reply, keys, triggers};
+use domain::{Command, CommandKind, Refusal, Reply, keys, triggers};
 use golden::Golden;
 use scheduler::command::LocalTime;
 use scheduler::lane::Generation;
@@ -54,7 +54,7 @@ fn gift() -> Gift {
         state: 4,
         secrets: Some(draw(3)),
         send_progress: Some(SendProgress {
-            round: 2,
+            retry_round: 2,
             attempt_in_flight: Some(attempt(1)),
             rejected_attempts: vec![attempt(2)],
             accepted_attempt: Some(attempt(3)),
@@ -73,21 +73,21 @@ fn gift() -> Gift {
         created_at: 9,
         reservation_fingerprint: 10,
         send_trigger_id: "s".into(),
-        lifetime_timer_id: "c".into(),
+        reminder_or_expiry_trigger_id: "c".into(),
         trouble: "t".into(),
         holder_number: 2,
         shop: "shop-1".into(),
         needs_review: true,
         next_reminder_index: 1,
         is_cancel_requested: false,
-        has_failed_unpaid: false,
+        has_failed_without_capture: false,
         is_link_undelivered: false,
         sender_erased: false,
         recipient_erased: false,
         former_recipient_erased: false,
-        restored_at: 0,
+        restored_while_due_at: 0,
         restore_marks: None,
-        resent_at: Vec::new(),
+        recent_resend_times: Vec::new(),
         has_link_arrived: false,
         redemption: None,
     }
@@ -109,7 +109,7 @@ fn payment() -> Payment {
         error: "e".into(),
         status_query_count: 3,
         created_generation: 4,
-        trigger_id: "q".into(),
+        confirm_or_query_trigger_id: "q".into(),
         // These fields are newer than the golden file.
         refund_reason: String::new(),
         may_still_be_captured: false,
@@ -122,9 +122,9 @@ fn keys_of_every_table(golden: &mut Golden) {
     for (name, today) in [
         ("product", keys::product("shop", "coffee")),
         ("gift", keys::gift("shop", "g-1")),
-        ("gift-of-sender", keys::gift_of_sender("shop", "kim", made)),
-        ("link", keys::gift_of_link("shop", &[7; 32])),
-        ("code", keys::gift_of_code("shop", &[8; 32])),
+        ("gift-of-sender", keys::gift_sender_index("shop", "kim", made)),
+        ("link", keys::gift_link_index("shop", &[7; 32])),
+        ("code", keys::gift_code_index("shop", &[8; 32])),
         ("payment", keys::payment("shop", "g-1")),
         ("journal", keys::ledger_journal("shop", time, made, 2)),
         ("day", keys::ledger_day("shop", 20_863, Account::Held as u8)),
@@ -133,13 +133,13 @@ fn keys_of_every_table(golden: &mut Golden) {
         ("shop", keys::shop("shop", "jongno")),
         ("terminal", keys::terminal("shop", "jongno", "till-1")),
     ] {
-        golden.bytes(&format!("key-{name}"), &today);
+        golden.assert_matches_and_read(&format!("key-{name}"), &today);
     }
-    golden.bytes("trigger-id-of-shop", triggers::shop_alert_id("jongno", 4_097).as_bytes());
-    golden.bytes("trigger-id", triggers::id("g-1", triggers::Purpose::Send, 4_097).as_bytes());
+    golden.assert_matches_and_read("trigger-id-of-shop", triggers::shop_alert_id("jongno", 4_097).as_bytes());
+    golden.assert_matches_and_read("trigger-id", triggers::id("g-1", triggers::Purpose::Send, 4_097).as_bytes());
 }
 
-fn commands_about_shops() -> [(&'static str, Kind); 7] {
+fn commands_about_shops() -> [(&'static str, CommandKind); 7] {
     let (shop, terminal, number) = ("jongno".to_owned(), "till-1".to_owned(), 4_097);
     let (secret, code, request) = (Bytes::from(vec![3; 16]), Bytes::from(vec![2; 32]), request(7));
     let redeem = Redeem {
@@ -156,13 +156,16 @@ fn commands_about_shops() -> [(&'static str, Kind); 7] {
         request_id: request.clone(),
     };
     [
-        ("redeem-at-terminal", Kind::Redeem(redeem)),
-        ("put-shop", Kind::PutShop(PutShop { id: shop.clone(), name: "종로점".into(), expected_version: 2 })),
-        ("add-terminal", Kind::AddTerminal(add)),
-        ("revoke-terminal", Kind::RevokeTerminal(RevokeTerminal { shop: shop.clone(), terminal: terminal.clone() })),
+        ("redeem-at-terminal", CommandKind::Redeem(redeem)),
+        ("put-shop", CommandKind::PutShop(PutShop { id: shop.clone(), name: "종로점".into(), expected_version: 2 })),
+        ("add-terminal", CommandKind::AddTerminal(add)),
+        (
+            "revoke-terminal",
+            CommandKind::RevokeTerminal(RevokeTerminal { shop: shop.clone(), terminal: terminal.clone() }),
+        ),
         (
             "count",
-            Kind::CountTerminalAttempt(CountAttempt {
+            CommandKind::CountTerminalAttempt(CountAttempt {
                 shop: shop.clone(),
                 terminal: terminal.clone(),
                 secret_hash: secret,
@@ -172,24 +175,24 @@ fn commands_about_shops() -> [(&'static str, Kind); 7] {
         ),
         (
             "forget",
-            Kind::ForgetTerminalAttempt(ForgetAttempt {
+            CommandKind::ForgetTerminalAttempt(ForgetAttempt {
                 shop: shop.clone(),
                 terminal: terminal.clone(),
                 attempt_number: number,
             }),
         ),
-        ("unlock", Kind::UnlockTerminal(UnlockTerminal { shop, terminal })),
+        ("unlock", CommandKind::UnlockTerminal(UnlockTerminal { shop, terminal })),
     ]
 }
 
-fn commands_of_operators() -> [(&'static str, Kind); 3] {
+fn commands_of_operators() -> [(&'static str, CommandKind); 3] {
     let request = request(7);
     let resolve = ResolvePayment { request_id: request.clone(), ..resolve("g-1", true, 4_501) };
     let resolve_refund = ResolveRefund { request_id: request.clone(), ..resolve_refund("g-1") };
     [
-        ("resolve-payment", Kind::ResolvePayment(resolve)),
-        ("resolve-refund", Kind::ResolveRefund(resolve_refund)),
-        ("retry-refund", Kind::RetryRefund(RetryRefund { request_id: request, ..retry_refund("g-1") })),
+        ("resolve-payment", CommandKind::ResolvePayment(resolve)),
+        ("resolve-refund", CommandKind::ResolveRefund(resolve_refund)),
+        ("retry-refund", CommandKind::RetryRefund(RetryRefund { request_id: request, ..retry_refund("g-1") })),
     ]
 }
 
@@ -202,13 +205,13 @@ fn commands_of_every_kind(golden: &mut Golden) {
     };
     let unknown = |turn| SendUnknown { gift: "g-1".into(), round: 2, error: "e".into(), turn };
     let kinds = [
-        ("put-product", Kind::PutProduct(PutProduct { product: product(), expected_version: 2 })),
-        ("reserve", Kind::Reserve(domain::gift::Reserve { send_at_local: local(), ..reserve("g-1", 5) })),
+        ("put-product", CommandKind::PutProduct(PutProduct { product: product(), expected_version: 2 })),
+        ("reserve", CommandKind::Reserve(domain::gift::Reserve { send_at_local: local(), ..reserve("g-1", 5) })),
         ("settle", settle("g-1", domain::payment::Outcome::Unknown, 4_500)),
         ("settle-refund", settle_refund("g-1", RefundOutcome::Refused)),
         (
             "edit",
-            Kind::Edit(Edit {
+            CommandKind::Edit(Edit {
                 gift_id: id.clone(),
                 request_id: request.clone(),
                 expected_version: 3,
@@ -223,11 +226,16 @@ fn commands_of_every_kind(golden: &mut Golden) {
         ),
         (
             "edit-address",
-            Kind::Edit(Edit { gift_id: id.clone(), recipient: party(), secrets: Some(draw(3)), ..Edit::default() }),
+            CommandKind::Edit(Edit {
+                gift_id: id.clone(),
+                recipient: party(),
+                secrets: Some(draw(3)),
+                ..Edit::default()
+            }),
         ),
         (
             "cancel",
-            Kind::Cancel(Cancel {
+            CommandKind::Cancel(Cancel {
                 gift_id: id.clone(),
                 request_id: request.clone(),
                 expected_version: 3,
@@ -237,7 +245,7 @@ fn commands_of_every_kind(golden: &mut Golden) {
         ),
         (
             "begin-send",
-            Kind::BeginSend(BeginSend {
+            CommandKind::BeginSend(BeginSend {
                 gift_id: id.clone(),
                 round: 2,
                 rejected: vec![attempt(1)],
@@ -247,15 +255,18 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 ..BeginSend::default()
             }),
         ),
-        ("begin-send-again", Kind::BeginSend(BeginSend { gift_id: id.clone(), turn: 3, ..BeginSend::default() })),
+        (
+            "begin-send-again",
+            CommandKind::BeginSend(BeginSend { gift_id: id.clone(), turn: 3, ..BeginSend::default() }),
+        ),
         ("sent", taken("g-1", 2, 3)),
-        ("send-later", Kind::SendLater(later(0))),
-        ("send-later-of-turn", Kind::SendLater(later(3))),
-        ("send-unknown", Kind::SendUnknown(unknown(0))),
-        ("send-unknown-of-turn", Kind::SendUnknown(unknown(3))),
+        ("send-later", CommandKind::SendLater(later(0))),
+        ("send-later-of-turn", CommandKind::SendLater(later(3))),
+        ("send-unknown", CommandKind::SendUnknown(unknown(0))),
+        ("send-unknown-of-turn", CommandKind::SendUnknown(unknown(3))),
         (
             "resolve-send",
-            Kind::ResolveSend(ResolveSend {
+            CommandKind::ResolveSend(ResolveSend {
                 gift: id.clone(),
                 check_result: 2,
                 provider_id: "m".into(),
@@ -263,10 +274,10 @@ fn commands_of_every_kind(golden: &mut Golden) {
                 ..Default::default()
             }),
         ),
-        ("accept", Kind::Accept(Accept { link_hash: link.clone(), request_id: request.clone() })),
+        ("accept", CommandKind::Accept(Accept { link_hash: link.clone(), request_id: request.clone() })),
         (
             "transfer",
-            Kind::Transfer(Transfer {
+            CommandKind::Transfer(Transfer {
                 link_hash: link,
                 request_id: request.clone(),
                 to: party(),
@@ -275,13 +286,18 @@ fn commands_of_every_kind(golden: &mut Golden) {
         ),
         (
             "redeem",
-            Kind::Redeem(Redeem { code_hash: code, request_id: request, shop: "shop-1".into(), ..Redeem::default() }),
+            CommandKind::Redeem(Redeem {
+                code_hash: code,
+                request_id: request,
+                shop: "shop-1".into(),
+                ..Redeem::default()
+            }),
         ),
-        ("remind", Kind::Remind(Remind { gift_id: id.clone(), reminder_index: 1 })),
-        ("expire", Kind::Expire(Expire { gift_id: id.clone() })),
+        ("remind", CommandKind::Remind(Remind { gift_id: id.clone(), reminder_index: 1 })),
+        ("expire", CommandKind::Expire(Expire { gift_id: id.clone() })),
         (
             "told",
-            Kind::ReportNotification(NotificationReport {
+            CommandKind::ReportNotification(NotificationReport {
                 gift: id,
                 trigger_number: 4_097,
                 channel: 2,
@@ -413,7 +429,7 @@ fn golden_bytes_survive_a_round_trip() {
     let settle =
         domain::payment::SettlePayment { outcome, refundable_until: 9, ..domain::payment::SettlePayment::default() };
     message(&mut golden, "settle-refundable", settle);
-    message(&mut golden, "sending-numbered", SendProgress { round: 2, turn_count: 3, ..SendProgress::default() });
+    message(&mut golden, "sending-numbered", SendProgress { retry_round: 2, turn_count: 3, ..SendProgress::default() });
     let (nonce, channels) = (0x0102_0304_0506_0708, vec![1]);
     message(
         &mut golden,
@@ -444,5 +460,5 @@ fn golden_bytes_survive_a_round_trip() {
     let reply =
         Reply { product: product(), gift, payment, replayed: true, turn, log_index: 8, time: 9, ..Reply::default() };
     message(&mut golden, "reply", reply);
-    golden.done();
+    golden.assert_all_files_used();
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use domain::gift::prepared::PreparedGift;
 use domain::gift::{Gift, State};
-use domain::ledger::{Day, report};
+use domain::ledger::{KoreanDay, report};
 use domain::notification::{self, NotificationStatus};
 use domain::payment::{Payment, PaymentState, RefundState};
 use domain::shop::{FAILURES_MAX, Shop, Terminal};
@@ -14,7 +14,7 @@ use domain::{keys, stored};
 use prost::Message;
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_3;
@@ -95,8 +95,8 @@ fn transitions(before: &BTreeMap<String, Gift>, after: &BTreeMap<String, Gift>, 
         assert!(gift.version >= version, "{id}: version {version} → {}", gift.version);
         // Settling a prepared gift gives it its first timer.
         let settled = |old: &Gift| {
-            old.lifetime_timer_id.is_empty()
-                && Gift { lifetime_timer_id: String::new(), next_reminder_index: 0, ..gift.clone() } == *old
+            old.reminder_or_expiry_trigger_id.is_empty()
+                && Gift { reminder_or_expiry_trigger_id: String::new(), next_reminder_index: 0, ..gift.clone() } == *old
         };
         let is_same = before.get(id).is_some_and(|old| old == gift || settled(old));
         assert!(is_same || gift.version > version, "{id} changed and kept its version");
@@ -135,10 +135,10 @@ fn events(earlier: &MemoryStore, store: &MemoryStore) {
             let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
             named.purpose == Purpose::GiftOrSaleEvent
                 && named.subject == *id
-                && read::get(earlier, SHOP, &view.id) == Ok(None)
+                && read::get_trigger(earlier, SHOP, &view.id) == Ok(None)
         };
         let reported = |view: &TriggerView| {
-            let content = read::get(store, SHOP, &view.id).expect("read").and_then(|view| view.content);
+            let content = read::get_trigger(store, SHOP, &view.id).expect("read").and_then(|view| view.content);
             let json: Value = serde_json::from_slice(&content.expect("content").payload).expect("JSON");
             let version: u64 = json["version"].as_str().expect("a string").parse().expect("a number");
             assert!(old.version < version && version <= gift.version, "{json} after version {}", old.version);
@@ -175,7 +175,7 @@ fn money(store: &MemoryStore, gifts: &BTreeMap<String, Gift>, payments: &BTreeMa
         assert!(payment.refund() != RefundState::Failed || gift.needs_review, "{id}: nobody sees to {payment:?}");
         let paid = payment.state() == PaymentState::Done;
         assert!(!paid || payment.captured_won == payment.amount_won, "{payment:?}");
-        assert_eq!(payment.awaits_result(), gift.state() == State::PendingPayment, "{payment:?}");
+        assert_eq!(payment.awaits_capture_result(), gift.state() == State::PendingPayment, "{payment:?}");
     }
     for deleted in records::<Payment>(store, keys::ARCHIVED_PAYMENT).values() {
         refunded += deleted.refunded_won() as i64;
@@ -191,7 +191,7 @@ fn preparations(store: &MemoryStore) -> BTreeMap<String, PreparedGift> {
     for (id, row) in &prepared {
         let gift: Gift = stored::read(store, "gift", &keys::gift(SHOP, id)).expect("read").expect("a gift");
         assert_eq!((gift.state(), gift.send_at), (State::Reserved, row.send_at), "{id}");
-        assert_eq!(row.first_turn_entry.is_none(), row.version == gift.version, "{id}");
+        assert_eq!(row.first_turn_start.is_none(), row.version == gift.version, "{id}");
     }
     let waiting = domain::gift::prepared::list_unsettled(store, 0, usize::MAX).expect("read");
     let sent = prepared.iter().filter(|(_, row)| row.sent_entry.is_some()).map(|(id, row)| (row.version, id.clone()));
@@ -260,7 +260,10 @@ fn lists(store: &MemoryStore, gifts: &BTreeMap<String, Gift>) {
     assert_eq!(waiting, flagged, "the list of what waits for a human, and the gifts");
     assert_eq!(rows(store, keys::GIFT_OF_SENDER).len(), gifts.len(), "the lists of senders");
     for gift in gifts.values() {
-        assert!(gift.events.len() <= 48 && gift.recent_requests.len() <= 8 && gift.resent_at.len() <= 3, "{gift:?}");
+        assert!(
+            gift.events.len() <= 48 && gift.recent_requests.len() <= 8 && gift.recent_resend_times.len() <= 3,
+            "{gift:?}"
+        );
         assert!(gift.send_progress.as_ref().is_none_or(|sending| sending.rejected_attempts.len() <= 3), "{gift:?}");
     }
 }
@@ -277,7 +280,7 @@ fn send_times(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, 
     assert_eq!(index.len(), rows(store, keys::GIFT_OF_DAY).len(), "a gift is indexed on two days");
     for (id, row) in &index {
         let send_at = gifts[id].send_at;
-        let day = Day::containing(Timestamp::from_millis(send_at)).0;
+        let day = KoreanDay::containing(Timestamp::from_millis(send_at)).0;
         assert_eq!(*row, [&day.to_be_bytes()[..], &stored::encode(&send_at)].concat(), "{id}");
     }
     let has_level = read::meta(store).expect("read").feature_level >= LEVEL_0_3;
@@ -296,7 +299,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
     };
     let expected = |gifts: &BTreeMap<String, Gift>| -> BTreeSet<Vec<u8>> {
         let all = gifts.iter().flat_map(|(id, gift)| [(id, &gift.sender().phone), (id, &gift.recipient().phone)]);
-        let key = |(id, phone): (&String, &String)| keys::gift_of_phone(SHOP, &phone.replace("+820", "+82"), id);
+        let key = |(id, phone): (&String, &String)| keys::gift_phone_index(SHOP, &phone.replace("+820", "+82"), id);
         all.filter(|(_, phone)| !phone.is_empty()).map(key).collect()
     };
     // Feature level 4 adds the recipient's id and the numbers of Kakao accounts.
@@ -305,7 +308,7 @@ fn phones(before: &MemoryStore, store: &MemoryStore, old: &BTreeMap<String, Gift
         let kakao = [gift.sender(), gift.recipient()].map(|party| party.kakao.replace('-', ""));
         let numbers = kakao.iter().filter_map(|kakao| Some(format!("+82{}", kakao.strip_prefix('0')?)));
         let of_id = Some(&gift.recipient().id).filter(|id| !id.is_empty()).map(|id| format!("id {id}"));
-        newer.extend(numbers.chain(of_id).map(|term| keys::gift_of_phone(SHOP, &term, id)));
+        newer.extend(numbers.chain(of_id).map(|term| keys::gift_phone_index(SHOP, &term, id)));
     }
     let (all, wanted) = (indexed(store), expected(gifts));
     assert!(
@@ -331,7 +334,7 @@ fn progress(
 ) {
     let live = live(store);
     let ids: BTreeSet<&str> = live.iter().map(|view| view.id.as_str()).collect();
-    let mut of: BTreeMap<String, Vec<(Purpose, Outcome)>> = BTreeMap::new();
+    let mut of: BTreeMap<String, Vec<(Purpose, TriggerStatus)>> = BTreeMap::new();
     for view in &live {
         let named = triggers::parse_id(&view.id).expect("a trigger of a gift");
         of.entry(named.subject).or_default().push((named.purpose, view.state));
@@ -341,11 +344,11 @@ fn progress(
         let own = of.get(id).map_or(&[][..], Vec::as_slice);
         let any = |wanted: Purpose| own.iter().any(|(purpose, _)| *purpose == wanted);
         let moved = match gift.state() {
-            State::PendingPayment => ids.contains(payment.trigger_id.as_str()),
+            State::PendingPayment => ids.contains(payment.confirm_or_query_trigger_id.as_str()),
             State::Reserved | State::Sending => ids.contains(gift.send_trigger_id.as_str()),
             State::SendUnknown => any(Purpose::CheckSend),
             State::Sent if prepared.contains_key(id) => true,
-            State::Sent | State::Accepted => ids.contains(gift.lifetime_timer_id.as_str()),
+            State::Sent | State::Accepted => ids.contains(gift.reminder_or_expiry_trigger_id.as_str()),
             State::Failed | State::Cancelled | State::Expired => {
                 payment.refund() == RefundState::None || any(Purpose::Refund)
             }
@@ -353,13 +356,13 @@ fn progress(
         };
         assert!(moved || gift.needs_review, "{id} is stuck in {:?}: {own:?}", gift.state());
         // Notifications, delivery checks and events grow with the channels and changes, so they are not limited here.
-        let waiting = |(purpose, state): &&(Purpose, Outcome)| {
+        let waiting = |(purpose, state): &&(Purpose, TriggerStatus)| {
             !matches!(purpose, Purpose::Notify | Purpose::CheckSend | Purpose::GiftOrSaleEvent)
-                && *state == Outcome::Scheduled
+                && *state == TriggerStatus::Scheduled
         };
         assert!(own.iter().filter(waiting).count() <= 2, "{id} holds {own:?}");
         let clocks = own.iter().filter(|(purpose, state)| {
-            matches!(purpose, Purpose::Remind | Purpose::Expire) && *state == Outcome::Scheduled
+            matches!(purpose, Purpose::Remind | Purpose::Expire) && *state == TriggerStatus::Scheduled
         });
         assert!(clocks.count() <= 1, "{id} holds {own:?}");
     }
@@ -417,7 +420,7 @@ fn shops(store: &MemoryStore, now: u64) {
         );
         let now = Timestamp::from_millis(now);
         let locked = terminal.locked_until(now).is_some();
-        assert_eq!(locked, terminal.failure_count(now) == FAILURES_MAX, "{terminal:?}");
+        assert_eq!(locked, terminal.recent_failed_attempts(now) == FAILURES_MAX, "{terminal:?}");
     }
     let said: BTreeMap<String, u32> =
         shops.iter().map(|(id, shop)| (id.clone(), shop.terminal_count)).filter(|(_, count)| *count > 0).collect();

@@ -1,11 +1,11 @@
 //! Reminders and expiry of a sent gift.
 
-use domain::Kind;
+use domain::CommandKind;
 use domain::gift::{Expire, Party, Redeem, Remind, Reserve, State};
 use domain::notification::NotificationKind;
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use scheduler::command::{Kind as Asked, Requeue};
+use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::reply::Reply as Answer;
 
 use crate::world::*;
@@ -51,7 +51,7 @@ fn an_unreachable_recipient_is_not_reminded_and_the_gift_records_it() {
         let mut world = World::default();
         let command = Reserve { recipient: Some(recipient), ..world.reserve("g1") };
         let send_at = command.send_at;
-        world.ask(Kind::Reserve(command)).expect("reserved");
+        world.ask(CommandKind::Reserve(command)).expect("reserved");
         world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
         world.pass_to(send_at);
         let work = world.work(Purpose::Send);
@@ -71,7 +71,7 @@ fn a_used_gift_sends_no_reminder() {
     let work = world.wait_for(Purpose::Remind);
     // The gift is used after the trigger fires and before the node runs it.
     let code = world.code("g1");
-    world.ask(Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
+    world.ask(CommandKind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
     world.told();
     world.run_internal(&work);
     assert_eq!((world.told(), world.live_ids(), world.state("g1")), (vec![], vec![], State::Used));
@@ -83,9 +83,9 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     let mut world = World::with_gift(World::sent);
     world.told();
     let expires_at = world.gift("g1").expires_at;
-    let early = [Kind::Expire(Expire { gift_id: "g1".into() })]
-        .into_iter()
-        .chain([0, 1, 2, u32::MAX].map(|number| Kind::Remind(Remind { gift_id: "g1".into(), reminder_index: number })));
+    let early = [CommandKind::Expire(Expire { gift_id: "g1".into() })].into_iter().chain(
+        [0, 1, 2, u32::MAX].map(|number| CommandKind::Remind(Remind { gift_id: "g1".into(), reminder_index: number })),
+    );
     for command in early {
         assert!(world.ask(command).expect("nothing").replayed);
         assert_eq!((clocks(&world), world.told()), (vec![expires_at - 3 * DAY], vec![]));
@@ -93,7 +93,9 @@ fn commands_of_time_that_come_early_or_twice_do_nothing() {
     let work = world.wait_for(Purpose::Remind);
     world.run_internal(&work);
     assert_eq!(world.told(), [NotificationKind::ExpiresSoon]);
-    assert!(world.ask(Kind::Remind(Remind { gift_id: "g1".into(), reminder_index: 0 })).expect("nothing").replayed);
+    assert!(
+        world.ask(CommandKind::Remind(Remind { gift_id: "g1".into(), reminder_index: 0 })).expect("nothing").replayed
+    );
     assert_eq!((clocks(&world), world.told()), (vec![expires_at - DAY], vec![]));
 }
 
@@ -116,7 +118,7 @@ fn a_dead_lettered_timer_needs_manual_review_until_the_gift_ends() {
     world.all_die(Purpose::Remind);
     assert!(world.gift("g1").needs_review);
     let code = world.code("g1");
-    world.ask(Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
+    world.ask(CommandKind::Redeem(Redeem { code_hash: code, ..Redeem::default() })).expect("used");
     assert!(!world.gift("g1").needs_review, "nothing is left to be done");
 }
 
@@ -130,7 +132,11 @@ fn a_dead_lettered_timer_continues_when_it_is_requeued() {
         }
         world.all_die(purpose);
         assert!(world.gift("g1").needs_review);
-        let requeue = Requeue { namespace: SHOP.into(), id: world.gift("g1").lifetime_timer_id, ..Requeue::default() };
+        let requeue = Requeue {
+            namespace: SHOP.into(),
+            id: world.gift("g1").reminder_or_expiry_trigger_id,
+            ..Requeue::default()
+        };
         assert!(matches!(world.entry(vec![Asked::Requeue(requeue)])[0], Answer::Moved(_)));
         let work = world.wait_for(purpose);
         world.run_internal(&work);

@@ -5,15 +5,15 @@ use domain::gift::{Cancel, Edit, Party, State};
 use domain::notification::NotificationKind;
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use scheduler::command::LocalTime;
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
 use crate::world::*;
 
-fn cancel(number: u8) -> Kind {
-    Kind::Cancel(Cancel {
+fn cancel(number: u8) -> CommandKind {
+    CommandKind::Cancel(Cancel {
         gift_id: "g1".into(),
         request_id: request(number),
         expected_sender_id: "kim".into(),
@@ -46,7 +46,7 @@ fn the_history_names_the_seller_if_its_staff_cancels() {
         (LEVEL_0_3, true, "by the sender"),
     ] {
         let mut world = World::at_level(level);
-        let cancel = |id: &str| Kind::Cancel(Cancel { gift_id: id.into(), by_seller, ..Cancel::default() });
+        let cancel = |id: &str| CommandKind::Cancel(Cancel { gift_id: id.into(), by_seller, ..Cancel::default() });
         world.paid("g1");
         world.ask(cancel("g1")).expect("cancelled");
         world.reserved("g2");
@@ -62,7 +62,7 @@ fn the_history_names_the_seller_if_its_staff_cancels() {
 #[test]
 fn a_retried_reservation_does_not_undo_a_cancellation() {
     let mut world = World::default();
-    let reserve = Kind::Reserve(world.reserve("g1"));
+    let reserve = CommandKind::Reserve(world.reserve("g1"));
     world.ask(reserve.clone()).expect("reserved");
     (1..=20).for_each(|number| drop(world.ask(cancel(number)).expect("cancelled")));
     world.provider(Purpose::ConfirmPayment, Outcome::NotReached, 0);
@@ -88,14 +88,14 @@ fn taken_back_before_it_is_known_whether_it_is_paid() {
     // A sender who has cancelled is not notified that the payment came too late.
     let send_at = world.reserved("g3");
     world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
-    world.ask(Kind::Cancel(Cancel { gift_id: "g3".into(), ..Cancel::default() })).expect("the wish is kept");
+    world.ask(CommandKind::Cancel(Cancel { gift_id: "g3".into(), ..Cancel::default() })).expect("the wish is kept");
     world.pass_to(send_at + 2 * HOUR);
     world.provider(Purpose::QueryPayment, Outcome::Captured, PRICE);
     assert_eq!((world.state("g3"), world.told()), (State::Cancelled, vec![]));
 
     world.reserved("g2");
     let command = Cancel { gift_id: "g2".into(), ..Cancel::default() };
-    world.ask(Kind::Cancel(command)).expect("the wish is kept");
+    world.ask(CommandKind::Cancel(command)).expect("the wish is kept");
     assert!(!world.gift("g2").has_ended());
     world.provider(Purpose::ConfirmPayment, Outcome::Declined, 0);
     assert_eq!(
@@ -131,7 +131,7 @@ fn too_late_from_the_millisecond_it_is_sent() {
 /// Two commands in one entry, in both orders: their order in the log decides.
 #[test]
 fn of_a_change_and_a_cancel_in_one_entry_the_first_counts() {
-    let edit = || Kind::Edit(Edit { gift_id: "g1".into(), message: Some("!".into()), ..Edit::default() });
+    let edit = || CommandKind::Edit(Edit { gift_id: "g1".into(), message: Some("!".into()), ..Edit::default() });
     for cancel_first in [true, false] {
         let mut world = World::with_gift(World::paid);
         let mut commands = vec![business(edit()), business(cancel(1))];
@@ -156,9 +156,9 @@ fn changed_until_an_hour_before() {
         ..Edit::default()
     };
     world.pass_to(send_at - HOUR);
-    world.ask(Kind::Edit(edit("다시", 0))).expect("an hour before");
+    world.ask(CommandKind::Edit(edit("다시", 0))).expect("an hour before");
     world.pass(1);
-    let refusal = world.ask(Kind::Edit(edit("!", 0))).expect_err("later than that");
+    let refusal = world.ask(CommandKind::Edit(edit("!", 0))).expect_err("later than that");
     assert_eq!((refusal.reason(), refusal.state()), (Reason::TooLate, State::Reserved));
     let gift = world.gift("g1");
     assert_eq!((gift.message.as_str(), gift.recipient().phone.as_str()), ("다시", "+821099999999"));
@@ -184,7 +184,7 @@ fn a_new_send_time_moves_the_trigger() {
     ] {
         world.pass_to(world.now);
         let edit = Edit { gift_id: "g1".into(), send_at: moment, send_at_local: local.clone(), ..Edit::default() };
-        let answer = world.ask(Kind::Edit(edit));
+        let answer = world.ask(CommandKind::Edit(edit));
         // Ten minutes ahead is allowed, but the gift cannot be edited after that. Continue with a new gift.
         if moment == world.now + 10 * MINUTE {
             answer.expect("allowed");
@@ -206,7 +206,13 @@ fn versions_and_duplicate_requests() {
     let version = world.gift("g1").version;
     let edit = |number, expected_version, message: &str| {
         let (message, request) = (Some(message.into()), request(number));
-        Kind::Edit(Edit { gift_id: "g1".into(), request_id: request, expected_version, message, ..Edit::default() })
+        CommandKind::Edit(Edit {
+            gift_id: "g1".into(),
+            request_id: request,
+            expected_version,
+            message,
+            ..Edit::default()
+        })
     };
     let first = world.ask(edit(1, version, "one")).expect("changed");
     let refusal = world.ask(edit(2, version, "two")).expect_err("an old version");
@@ -221,7 +227,7 @@ fn versions_and_duplicate_requests() {
     let refusal = world.ask(cancel(1)).expect_err("an id that was used");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "request_id"));
     let short = Edit { gift_id: "g1".into(), request_id: Bytes::from_static(b"short"), ..Edit::default() };
-    let refusal = world.ask(Kind::Edit(short)).expect_err("no request id");
+    let refusal = world.ask(CommandKind::Edit(short)).expect_err("no request id");
     assert_eq!((refusal.field.as_str(), refusal.expected.as_str()), ("request_id", "16 bytes"));
     for number in 0..100 {
         world.ask(edit(number + 10, 0, "more")).expect("changed");
@@ -238,8 +244,8 @@ fn versions_and_duplicate_requests() {
 fn gifts_of_others_are_not_there() {
     let mut world = World::with_gift(World::paid);
     let theirs = Cancel { gift_id: "g1".into(), expected_sender_id: "lee".into(), ..Cancel::default() };
-    let refusal = world.ask(Kind::Cancel(theirs)).expect_err("not theirs");
+    let refusal = world.ask(CommandKind::Cancel(theirs)).expect_err("not theirs");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NotFound, "gift"));
     let theirs = Edit { gift_id: "g1".into(), expected_sender_id: "lee".into(), ..Edit::default() };
-    assert_eq!(world.ask(Kind::Edit(theirs)).expect_err("not theirs").reason(), Reason::NotFound);
+    assert_eq!(world.ask(CommandKind::Edit(theirs)).expect_err("not theirs").reason(), Reason::NotFound);
 }

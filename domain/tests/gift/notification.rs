@@ -4,9 +4,9 @@ use domain::gift::{Accept, Party, SendAttempt, SendLater, Transfer};
 use domain::notification::{Channel, Notice, NotificationKind, NotificationReport, NotificationStatus};
 use domain::payment::Outcome;
 use domain::triggers::{self, Purpose};
-use domain::{Kind, Reply};
-use scheduler::command::{Kind as Asked, Requeue};
-use scheduler::reply::{Outcome as Outcomes, Reply as Answer};
+use domain::{CommandKind, Reply};
+use scheduler::command::{CommandKind as Asked, Requeue};
+use scheduler::reply::{Reply as Answer, TriggerStatus as Outcomes};
 
 use crate::world::*;
 
@@ -28,7 +28,7 @@ fn a_sent_notification_is_recorded_and_leaves_the_gift_unchanged() {
     let work = world.notify();
     assert_eq!(work.id, triggers::id("g1", Purpose::Notify, known.trigger_number));
     world.now += SECOND;
-    assert!(matches!(world.done(&work, Some(told(&work, Channel::Kakao as i32, true))), Answer::Decided(_)));
+    assert!(matches!(world.done(&work, Some(told(&work, Channel::Kakao as i32, true))), Answer::OutcomeDecided(_)));
     let known = world.notifications("g1").remove(0);
     assert_eq!((known.status(), known.ended_at), (NotificationStatus::Sent, world.now));
     assert_eq!((known.channel(), known.provider_id.as_str()), (Channel::Kakao, "m-1"));
@@ -62,7 +62,7 @@ fn an_undelivered_link_needs_manual_review() {
         let to = Party { phone: "+821022222222".into(), ..Party::default() };
         let command =
             Transfer { link_hash: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
-        world.ask(Kind::Transfer(command)).expect("passed on");
+        world.ask(CommandKind::Transfer(command)).expect("passed on");
         let work = world.notify();
         let notice: Notice = prost::Message::decode(work.payload.clone()).expect("a notice");
         assert_eq!((notice.news(), notice.holder), (NotificationKind::Arrived, 2));
@@ -73,7 +73,7 @@ fn an_undelivered_link_needs_manual_review() {
 
         if accepted {
             let accept = Accept { link_hash: world.link("g1"), ..Accept::default() };
-            world.ask(Kind::Accept(accept)).expect("it got there some other way");
+            world.ask(CommandKind::Accept(accept)).expect("it got there some other way");
         } else {
             let requeue = Requeue { namespace: SHOP.into(), id: work.id.clone(), ..Requeue::default() };
             assert!(matches!(world.entry(vec![Asked::Requeue(requeue)])[0], Answer::Moved(_)));
@@ -93,7 +93,7 @@ fn notifications_outlast_a_provider_outage() {
     let to = Party { phone: "+821022222222".into(), ..Party::default() };
     let command =
         Transfer { link_hash: world.link("g1"), to: Some(to), secrets: Some(world.draw()), ..Transfer::default() };
-    world.ask(Kind::Transfer(command)).expect("passed on");
+    world.ask(CommandKind::Transfer(command)).expect("passed on");
     let lasts = |world: &mut World| {
         let (begun, id) = (world.now, world.notify().id);
         loop {
@@ -101,8 +101,8 @@ fn notifications_outlast_a_provider_outage() {
             world.pass_to(world.now.max(trigger.retry_at.unwrap_or(trigger.due).as_millis()));
             let work = world.notify();
             match world.died(&work) {
-                Answer::Decided(receipt) if receipt.outcome == Outcomes::DeadLettered => break,
-                Answer::Decided(_) => {}
+                Answer::OutcomeDecided(receipt) if receipt.outcome == Outcomes::DeadLettered => break,
+                Answer::OutcomeDecided(_) => {}
                 other => panic!("answered {other:?}"),
             }
         }
@@ -112,7 +112,7 @@ fn notifications_outlast_a_provider_outage() {
     assert!((18..=23).contains(&hours), "{hours}");
     world.told();
     let accept = Accept { link_hash: world.link("g1"), ..Accept::default() };
-    world.ask(Kind::Accept(accept)).expect("accepted");
+    world.ask(CommandKind::Accept(accept)).expect("accepted");
     let hours = lasts(&mut world);
     assert!((1..=2).contains(&hours), "{hours}");
 }
@@ -122,8 +122,10 @@ fn notifications_outlast_a_provider_outage() {
 fn a_sent_notification_stays_sent() {
     let mut world = World::with_gift(World::paid);
     let work = world.notify();
-    let Kind::ReportNotification(report) = told(&work, Channel::Sms as i32, true) else { unreachable!("as made") };
-    assert!(!world.ask(Kind::ReportNotification(report.clone())).expect("noted").replayed);
+    let CommandKind::ReportNotification(report) = told(&work, Channel::Sms as i32, true) else {
+        unreachable!("as made")
+    };
+    assert!(!world.ask(CommandKind::ReportNotification(report.clone())).expect("noted").replayed);
     let known = world.notifications("g1");
     world.now += SECOND;
     for other in [
@@ -133,7 +135,7 @@ fn a_sent_notification_stays_sent() {
         NotificationReport { trigger_number: 1, ..report.clone() },
         NotificationReport { gift: "nobody's".into(), ..report },
     ] {
-        let reply = world.ask(Kind::ReportNotification(other)).expect("nothing to do");
+        let reply = world.ask(CommandKind::ReportNotification(other)).expect("nothing to do");
         assert!(reply.replayed && reply.gift.is_none(), "{:?}", Reply { gift: None, ..reply });
         assert_eq!(world.notifications("g1"), known);
     }
@@ -188,12 +190,12 @@ fn operators_are_alerted_without_an_address() {
     let work = world.work(Purpose::Send);
     world.begin("g1", 1);
     let later = SendLater { gift: "g1".into(), round: 1, ..SendLater::default() };
-    world.done(&work, Some(Kind::SendLater(later)));
+    world.done(&work, Some(CommandKind::SendLater(later)));
     let work = world.wait_for(Purpose::Send);
     let rejected = [Channel::Kakao, Channel::Sms, Channel::Email]
         .map(|channel| SendAttempt { channel: channel.into(), ..SendAttempt::default() });
     let command = domain::gift::BeginSend { rejected: rejected.to_vec(), ..world.begin_send("g1", work.round()) };
-    assert!(world.ask(Kind::BeginSend(command)).expect("over").turn.expect("a turn").over);
+    assert!(world.ask(CommandKind::BeginSend(command)).expect("over").turn.expect("a turn").over);
     world.refund("g1", domain::payment::RefundOutcome::Refused);
     let known = world.notifications("g1");
     let attention = known.iter().find(|one| one.news() == NotificationKind::Attention).expect("operators are told");

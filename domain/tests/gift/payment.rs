@@ -4,9 +4,9 @@ use domain::gift::{Cancel, State};
 use domain::notification::NotificationKind;
 use domain::payment::{Outcome, PayWork, PaymentState, RefundOutcome, RefundState, SettlePayment};
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use prost::Message;
-use scheduler::reply::{Outcome as Ended, Reply as Answer};
+use scheduler::reply::{Reply as Answer, TriggerStatus as Ended};
 use scheduler::upgrade::LEVEL_0_3;
 
 use crate::world::*;
@@ -28,9 +28,9 @@ fn a_payment_that_is_not_refundable_at_the_send_time_is_refunded_at_once() {
     for (until, state) in [(0, State::Reserved), (1, State::Failed), (u64::MAX, State::Reserved)] {
         let mut world = World::with_gift(World::reserved);
         let work = world.work(Purpose::ConfirmPayment);
-        let Kind::SettlePayment(captured) = settle("g1", Outcome::Captured, PRICE) else { panic!("a payment") };
+        let CommandKind::SettlePayment(captured) = settle("g1", Outcome::Captured, PRICE) else { panic!("a payment") };
         let refundable_until = if until == 1 { world.gift("g1").send_at } else { until };
-        world.done(&work, Some(Kind::SettlePayment(SettlePayment { refundable_until, ..captured })));
+        world.done(&work, Some(CommandKind::SettlePayment(SettlePayment { refundable_until, ..captured })));
         assert_eq!(world.state("g1"), state, "{until}");
         if state == State::Failed {
             assert_eq!(world.told(), vec![NotificationKind::Failed]);
@@ -46,7 +46,7 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
     let mut world = World::with_gift(World::reserved);
     let work = world.work(Purpose::ConfirmPayment);
     // Reserve again in the same entry, while the old trigger's id is still retained.
-    let again = business(Kind::Reserve(world.reserve("g1")));
+    let again = business(CommandKind::Reserve(world.reserve("g1")));
     let completed = scheduler::command::Complete {
         delivery: Some(scheduler::command::DeliveryRef {
             namespace: SHOP.into(),
@@ -59,8 +59,8 @@ fn a_provider_that_was_not_reached_leaves_nothing_and_the_id_is_free_at_once() {
         business_command: encoded(settle("g1", Outcome::NotReached, 0)),
         output: Default::default(),
     };
-    let answers = world.entry(vec![scheduler::command::Kind::Complete(completed), again]);
-    assert!(matches!(answers[..], [Answer::Decided(_), Answer::Business(_)]), "{answers:?}");
+    let answers = world.entry(vec![scheduler::command::CommandKind::Complete(completed), again]);
+    assert!(matches!(answers[..], [Answer::OutcomeDecided(_), Answer::Business(_)]), "{answers:?}");
     assert_ne!(world.work(Purpose::ConfirmPayment).id, work.id);
     world.provider(Purpose::ConfirmPayment, Outcome::NotReached, 0);
     let rows = world.store.rows().keys().filter(|key| key[0] >= 0x80).count();
@@ -89,7 +89,7 @@ fn an_unknown_result_is_queried_with_backoff_and_then_needs_manual_review() {
     assert_eq!((world.told(), world.live_ids()), (vec![NotificationKind::Attention], vec![]));
     assert_eq!(domain::gift::list_needing_review(&world.store, SHOP, "", 9).expect("read").len(), 1);
     // An operator finds the capture, less than an hour after the gift's time.
-    world.ask(Kind::ResolvePayment(resolve("g1", true, 0))).expect("resolved");
+    world.ask(CommandKind::ResolvePayment(resolve("g1", true, 0))).expect("resolved");
     assert_eq!((world.state("g1"), world.gift("g1").needs_review), (State::Reserved, false));
 }
 
@@ -109,8 +109,8 @@ fn unknown_is_found_captured_or_declined() {
 /// Completes the next query: the provider still waits for the confirmation. Returns the purpose of the next trigger.
 fn find_uncaptured(world: &mut World) -> Purpose {
     let work = world.wait_for(Purpose::QueryPayment);
-    let Kind::SettlePayment(unknown) = settle("g1", Outcome::Unknown, 0) else { panic!("a payment") };
-    world.done(&work, Some(Kind::SettlePayment(SettlePayment { awaits_capture: true, ..unknown })));
+    let CommandKind::SettlePayment(unknown) = settle("g1", Outcome::Unknown, 0) else { panic!("a payment") };
+    world.done(&work, Some(CommandKind::SettlePayment(SettlePayment { awaits_capture: true, ..unknown })));
     next(world)
 }
 
@@ -147,7 +147,7 @@ fn a_confirmation_without_effect_is_repeated_for_ten_minutes() {
 
 #[test]
 fn a_confirmation_is_not_repeated_for_a_cancelled_gift_or_below_level_4() {
-    let cancel = || Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
+    let cancel = || CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
     let mut world = World::with_gift(World::reserved);
     world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
     assert_eq!(find_uncaptured(&mut world), Purpose::ConfirmPayment);
@@ -188,7 +188,7 @@ fn duplicate_reports_start_one_chain_of_queries() {
     assert!(!world.live_ids().iter().any(|(id, _)| id.contains(".query.")), "{:?}", world.live_ids());
     // The first executor reports the same result late.
     let work = world.work(Purpose::ConfirmPayment);
-    assert!(matches!(world.done(&work, Some(settle("g1", Outcome::Captured, PRICE))), Answer::Decided(_)));
+    assert!(matches!(world.done(&work, Some(settle("g1", Outcome::Captured, PRICE))), Answer::OutcomeDecided(_)));
     assert_eq!(world.money(), [PRICE as i64, 0, 0, 0]);
 }
 
@@ -271,7 +271,7 @@ fn a_dead_letter_of_an_earlier_time_changes_nothing() {
     let old = world.work(Purpose::ConfirmPayment);
     world.ask(settle("g1", Outcome::NotReached, 0)).expect("withdrawn");
     world.reserved("g1");
-    assert!(matches!(world.failed(&old), Answer::Decided(receipt) if receipt.outcome == Ended::DeadLettered));
+    assert!(matches!(world.failed(&old), Answer::OutcomeDecided(receipt) if receipt.outcome == Ended::DeadLettered));
     assert_eq!(world.payment("g1").state(), PaymentState::InProgress, "the payment of the gift that is there now");
 }
 
@@ -287,7 +287,7 @@ fn a_rejected_refund_needs_manual_review_and_succeeds_later() {
         (State::Failed, true, RefundState::Failed)
     );
     assert_eq!((world.told(), world.money()), (vec![NotificationKind::Attention], [0, PRICE as i64 + 1, 0, 0]));
-    world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("done by hand");
+    world.ask(CommandKind::ResolveRefund(resolve_refund("g1"))).expect("done by hand");
     let gift = world.gift("g1");
     assert_eq!(
         (gift.state(), gift.needs_review, world.told()),
@@ -302,6 +302,6 @@ fn a_refund_whose_executors_crash_needs_manual_review() {
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, 1);
     world.all_die(Purpose::Refund);
     assert_eq!((world.gift("g1").needs_review, world.payment("g1").refund()), (true, RefundState::Failed));
-    world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("done by hand");
+    world.ask(CommandKind::ResolveRefund(resolve_refund("g1"))).expect("done by hand");
     assert_eq!(world.state("g1"), State::Refunded);
 }

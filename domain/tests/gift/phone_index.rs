@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use domain::gift::{self, Edit, Party, Redeem, Reserve, Transfer};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Kind, keys};
+use domain::{CommandKind, keys};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::privacy::erase;
@@ -21,8 +21,8 @@ fn person(phone: &str) -> Option<Party> {
     Some(Party { phone: phone.into(), ..friend() })
 }
 
-fn reserve_for(id: &str, phone: &str) -> Kind {
-    Kind::Reserve(Reserve { recipient: person(phone), ..reserve(id, START + DAY) })
+fn reserve_for(id: &str, phone: &str) -> CommandKind {
+    CommandKind::Reserve(Reserve { recipient: person(phone), ..reserve(id, START + DAY) })
 }
 
 /// Pages through the gifts of a number.
@@ -68,7 +68,9 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     assert!(backfill(&mut world));
     assert_eq!(counts(&world), [1, 0, 0]);
     // The sender has the old recipient's number too.
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: person(LEE), ..Edit::default() })).expect("edited");
+    world
+        .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient: person(LEE), ..Edit::default() }))
+        .expect("edited");
     assert_eq!(counts(&world), [1, 1, 0]);
 
     world.pass_to(send_at);
@@ -76,7 +78,12 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to: person(PARK), secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer {
+            link_hash: link,
+            to: person(PARK),
+            secrets: draw,
+            ..Transfer::default()
+        }))
         .expect("transferred");
     assert_eq!(counts(&world), [1, 0, 1]);
 
@@ -85,8 +92,8 @@ fn a_gift_follows_its_edit_its_transfer_and_the_erasure_of_its_people() {
     erase(&mut world, "g1", true);
     assert_eq!(counts(&world), [0, 0, 1], "the gift keeps the number until it ends");
     let link = world.link("g1");
-    world.ask(Kind::Accept(gift::Accept { link_hash: link, ..Default::default() })).expect("accepted");
-    world.ask(Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
+    world.ask(CommandKind::Accept(gift::Accept { link_hash: link, ..Default::default() })).expect("accepted");
+    world.ask(CommandKind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() })).expect("used");
     assert_eq!(counts(&world), [0, 0, 0]);
 }
 
@@ -96,7 +103,9 @@ fn an_old_gift_that_changes_before_the_backfill_is_found_by_its_new_numbers() {
     world.ask(reserve_for("g1", LEE)).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     world.level = FEATURE_LEVEL;
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient: person(PARK), ..Edit::default() })).expect("edited");
+    world
+        .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient: person(PARK), ..Edit::default() }))
+        .expect("edited");
     assert_eq!(counts(&world), [1, 0, 1]);
     assert!(backfill(&mut world));
     assert_eq!(counts(&world), [1, 0, 1]);
@@ -106,7 +115,8 @@ fn an_old_gift_that_changes_before_the_backfill_is_found_by_its_new_numbers() {
 fn a_number_with_the_same_digest_is_not_found() {
     let mut seen = BTreeMap::new();
     let mut numbers = (0..).map(|number| format!("+8210{number:08}"));
-    let collision = |phone: String| Some((seen.insert(keys::gift_of_phone(SHOP, &phone, ""), phone.clone())?, phone));
+    let collision =
+        |phone: String| Some((seen.insert(keys::gift_phone_index(SHOP, &phone, ""), phone.clone())?, phone));
     let (one, other) = numbers.find_map(collision).expect("two numbers");
     let mut world = World::default();
     world.ask(reserve_for("g1", &one)).expect("reserved");

@@ -8,10 +8,10 @@ use domain::gift::State;
 use domain::gift::prepared::{self, Prepare};
 use domain::notification::Channel;
 use domain::triggers;
-use domain::{Domains, Kind, keys};
+use domain::{CommandKind, Domains, keys};
 use scheduler::command::Complete;
-use scheduler::command::{Command, Entry, Kind as Asked};
-use scheduler::machine::{Applied, FEATURE_LEVEL, Machine};
+use scheduler::command::{Command, CommandKind as Asked, Entry};
+use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::store::{Read, StoreError, Write};
@@ -54,7 +54,7 @@ impl Read for Many<'_> {
 }
 
 /// Applies an entry of any test again over such a store, and returns how many rows were read one by one.
-pub fn check(rows: &MemoryStore, index: u64, entry: &Bytes, applied: &Applied, writes: &[Write]) -> usize {
+pub fn check(rows: &MemoryStore, index: u64, entry: &Bytes, applied: &ApplyOutput, writes: &[Write]) -> usize {
     let many = Many { rows, single: Cell::new(0) };
     let mut machine = Machine::open(Domains, rows).expect("readable");
     let mut overlay = Overlay::new(&many);
@@ -92,7 +92,7 @@ fn sending_reads_no_row_alone() {
     world.pass_to(send_at[1]);
     let begin = gifts.map(|id| crate::prepared::begin_command(&world, id, world.gift(id).version)).to_vec();
     assert_eq!(single(&mut world, prepared(prepared::Command { turns_to_begin: begin, ..Default::default() })), 0);
-    let usual = vec![business(Kind::BeginSend(world.begin_send("unprepared", 1)))];
+    let usual = vec![business(CommandKind::BeginSend(world.begin_send("unprepared", 1)))];
     assert_eq!(single(&mut world, usual), 0);
     let works: Vec<Work> = world.fired().into_iter().filter(|work| !work.id.contains("unprepared")).collect();
     let report = |work: &Work| {

@@ -6,7 +6,7 @@ use domain::gift::{self, Accept, Cancel, Edit, Erase, Gift, GiftVersion, Redeem,
 use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
 use domain::notification::{Channel, NotificationKind};
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind, Reason, keys, recovery};
+use domain::{BusinessCommand, CommandKind, Reason, keys, recovery};
 use golden::Golden;
 use prost::Message;
 use scheduler::lane::{Class, Position};
@@ -18,8 +18,8 @@ use crate::world::*;
 
 const PRICE_WON: i64 = PRICE as i64;
 
-pub fn kind(command: Command) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(&command))
+pub fn kind(command: Command) -> CommandKind {
+    CommandKind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(&command))
 }
 
 fn ask(world: &mut World, command: Command) -> prepared::Answer {
@@ -105,7 +105,8 @@ fn it_looks_like_an_unprepared_gift_at_every_step() {
     usual.told();
     usual.pass(0);
     let assert_same = |fast: &World, usual: &World| {
-        let shown = |world: &World| Gift { version: 0, lifetime_timer_id: String::new(), ..world.gift("g1") };
+        let shown =
+            |world: &World| Gift { version: 0, reminder_or_expiry_trigger_id: String::new(), ..world.gift("g1") };
         assert_eq!((shown(fast), fast.report()), (shown(usual), usual.report()));
         assert_eq!(gift::list(&fast.store, SHOP, "", 9), Ok(vec![fast.gift("g1")]));
         assert_eq!(gift::send_outcome_counts(&fast.store, SHOP), gift::send_outcome_counts(&usual.store, SHOP));
@@ -164,8 +165,8 @@ fn its_link_and_code_work_only_from_its_first_turn() {
         (gift::get_by_link_hash(&world.store, SHOP, &link), gift::get_by_code_hash(&world.store, SHOP, &code)),
         (Ok(None), Ok(None))
     );
-    let accept = Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
-    for command in [accept, Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() })] {
+    let accept = CommandKind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
+    for command in [accept, CommandKind::Redeem(Redeem { code_hash: code, ..Redeem::default() })] {
         assert_eq!(world.ask(command).unwrap_err().reason(), Reason::NotFound);
     }
     world.pass_to(send_at);
@@ -176,7 +177,7 @@ fn its_link_and_code_work_only_from_its_first_turn() {
 #[test]
 fn a_recipient_does_not_wait_for_settling() {
     let mut world = sent_unsettled();
-    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
+    world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     assert_eq!(prepared::list_unsettled(&world.store, 0, 9), Ok(vec![]));
     ask(&mut world, Command { gift_ids_to_settle: vec!["g1".into()], ..Command::default() });
     assert_eq!(
@@ -188,14 +189,14 @@ fn a_recipient_does_not_wait_for_settling() {
 
 #[test]
 fn a_change_before_the_send_time_ends_the_preparation() {
-    let cancel = Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
-    let edit = Kind::Edit(Edit { gift_id: "g1".into(), message: Some("changed".into()), ..Edit::default() });
+    let cancel = CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() });
+    let edit = CommandKind::Edit(Edit { gift_id: "g1".into(), message: Some("changed".into()), ..Edit::default() });
     for command in [cancel, edit] {
         let (mut world, send_at) = ready();
         world.ask(command).expect("applied");
         world.pass_to(send_at);
         assert_eq!((is_prepared(&world, "g1"), begin(&mut world, "g1")), (false, None));
-        assert_eq!(world.store.get(&keys::gift_of_link(SHOP, &draw(1).link.unwrap().hash)), Ok(None));
+        assert_eq!(world.store.get(&keys::gift_link_index(SHOP, &draw(1).link.unwrap().hash)), Ok(None));
     }
 }
 
@@ -203,7 +204,7 @@ fn a_change_before_the_send_time_ends_the_preparation() {
 fn a_cancellation_at_the_send_time_is_too_late() {
     let (mut world, send_at) = ready();
     world.pass_to(send_at);
-    let refusal = world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).unwrap_err();
+    let refusal = world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).unwrap_err();
     assert_eq!((refusal.reason(), begin(&mut world, "g1").is_some()), (Reason::TooLate, true));
 }
 
@@ -220,8 +221,10 @@ fn a_dead_letter_refunds_it_only_if_it_had_no_turn() {
 #[test]
 fn a_failed_first_turn_continues_with_the_same_link() {
     let (mut world, work) = in_turn();
-    world
-        .done(&work, Some(Kind::SendLater(SendLater { gift: "g1".into(), round: 1, turn: 1, ..SendLater::default() })));
+    world.done(
+        &work,
+        Some(CommandKind::SendLater(SendLater { gift: "g1".into(), round: 1, turn: 1, ..SendLater::default() })),
+    );
     let work = world.wait_for(Purpose::Send);
     assert!(!world.begin("g1", work.round()).resumed);
     assert_eq!((work.round(), world.gift("g1").secrets), (2, Some(draw(1))));
@@ -242,7 +245,7 @@ fn an_erasure_finds_the_version_that_queries_show() {
     let erase = PrivacyCommand { kind: Some(PrivacyAction::Erase(Erase { as_recipient: false, gifts })) };
     assert!(
         world
-            .ask(Kind::Business(BusinessCommand::wrap::<GiftPrivacyBusiness>(&erase)))
+            .ask(CommandKind::Business(BusinessCommand::wrap::<GiftPrivacyBusiness>(&erase)))
             .unwrap()
             .decode_business_answer::<GiftPrivacyBusiness>()
             .unwrap()
@@ -265,7 +268,7 @@ fn a_restore_doubts_it_until_it_is_reported_as_sent() {
     );
     let (mut world, _) = ready();
     let mark = recovery::Command { gift_id: "g1".into(), restored_at: world.now, ..Default::default() };
-    world.ask(Kind::Business(BusinessCommand::wrap::<recovery::Recovery>(&mark))).expect("marked");
+    world.ask(CommandKind::Business(BusinessCommand::wrap::<recovery::BackupRestoreBusiness>(&mark))).expect("marked");
     prepare(&mut world, "g1", 1);
     assert!(!is_prepared(&world, "g1"));
 }
@@ -332,8 +335,8 @@ fn stored_bytes_are_unchanged() {
         rows.flat_map(|(key, value)| [&key[..], &value[..]].concat()).collect()
     };
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/prepared"));
-    golden.bytes("command", &BusinessCommand::wrap::<PreparedGiftBusiness>(&command).encode_to_vec());
-    golden.bytes("prepared", &rows(keys::PREPARED_GIFT));
-    golden.bytes("unsettled", &rows(keys::UNSETTLED_GIFT));
-    golden.done();
+    golden.assert_matches_and_read("command", &BusinessCommand::wrap::<PreparedGiftBusiness>(&command).encode_to_vec());
+    golden.assert_matches_and_read("prepared", &rows(keys::PREPARED_GIFT));
+    golden.assert_matches_and_read("unsettled", &rows(keys::UNSETTLED_GIFT));
+    golden.assert_all_files_used();
 }

@@ -10,7 +10,7 @@ use domain::gift::{
 };
 use domain::payment::{self, Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind, Reason, Refusal, keys, stored};
+use domain::{BusinessCommand, CommandKind, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
@@ -23,7 +23,11 @@ fn own(kind: PrivacyAction) -> BusinessCommand {
 }
 
 fn ask(world: &mut World, kind: PrivacyAction) -> Result<bool, Refusal> {
-    Ok(world.ask(Kind::Business(own(kind)))?.decode_business_answer::<GiftPrivacyBusiness>().expect("an answer").answer)
+    Ok(world
+        .ask(CommandKind::Business(own(kind)))?
+        .decode_business_answer::<GiftPrivacyBusiness>()
+        .expect("an answer")
+        .answer)
 }
 
 /// Deletes with a retention of 7 days. It searches the links one at a time, as a leader does in larger pages.
@@ -52,11 +56,11 @@ pub fn erase(world: &mut World, id: &str, recipient: bool) {
 
 fn redeem(world: &mut World, id: &str) {
     let redeem = Redeem { code_hash: world.code(id), request_id: request(200), shop: "s".into(), ..Redeem::default() };
-    world.ask(Kind::Redeem(redeem)).expect("used");
+    world.ask(CommandKind::Redeem(redeem)).expect("used");
 }
 
 fn cancel(world: &mut World, id: &str) {
-    world.ask(Kind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
+    world.ask(CommandKind::Cancel(Cancel { gift_id: id.into(), ..Cancel::default() })).expect("cancelled");
 }
 
 /// Returns the tables of the domains that have rows.
@@ -82,7 +86,7 @@ fn a_deleted_gift_leaves_only_its_amounts() {
     let mut world = World::with_gift(World::accepted);
     let (to, draw) = (Some(Party { phone: "+821055556666".into(), ..friend() }), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(1), to, secrets: draw }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: world.link("g1"), request_id: request(1), to, secrets: draw }))
         .expect("transferred");
     redeem(&mut world, "g1");
     let (report, ended) = (world.report(), world.now);
@@ -97,14 +101,17 @@ fn a_deleted_gift_leaves_only_its_amounts() {
 
     assert_eq!(
         tables(&world),
-        [keys::LEDGER_JOURNAL, keys::LEDGER_DAY, keys::SEND_OUTCOMES, keys::ARCHIVED_PAYMENT].into()
+        [keys::LEDGER_JOURNAL, keys::LEDGER_DAY, keys::SEND_OUTCOME_COUNTER, keys::ARCHIVED_PAYMENT].into()
     );
     assert_eq!((world.report(), world.live_ids()), (report, Vec::new()));
     assert_eq!(dead_letters(&world), 0);
-    let summary = payment::get_archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+    let summary = payment::get_archived_summary(&world.store, SHOP, "g1").expect("read").expect("a summary");
     assert_eq!((summary.captured_won, summary.refunded_won(), summary.payment_key.as_str()), (PRICE, 0, ""));
     let again = world.reserve("g1");
-    assert_eq!(world.ask(Kind::Reserve(again)).expect_err("its payment is spent").reason(), Reason::AlreadyExists);
+    assert_eq!(
+        world.ask(CommandKind::Reserve(again)).expect_err("its payment is spent").reason(),
+        Reason::AlreadyExists
+    );
 }
 
 /// Fails if a comparison with the provider cannot explain the refund once the gift's history is gone.
@@ -116,13 +123,13 @@ fn a_deleted_gift_leaves_the_fact_of_a_refund_by_other_means() {
         cancel(&mut world, "g1");
         world.refund("g1", if is_manual { RefundOutcome::Refused } else { RefundOutcome::Done });
         if is_manual {
-            world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
+            world.ask(CommandKind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
         }
         assert_eq!(world.payment("g1").refunded_manually, is_manual && level == FEATURE_LEVEL);
         world.level = FEATURE_LEVEL;
         world.pass(7 * DAY);
         assert!(delete(&mut world, "g1"));
-        let summary = payment::get_archived(&world.store, SHOP, "g1").expect("read").expect("a summary");
+        let summary = payment::get_archived_summary(&world.store, SHOP, "g1").expect("read").expect("a summary");
         assert_eq!((summary.refunded_won(), summary.refunded_manually), (PRICE, is_manual));
     }
 }
@@ -156,7 +163,7 @@ fn a_gift_stays_while_it_can_be_used_or_money_is_owed() {
         ("the provider may still report a capture", |world| {
             world.reserved("g1");
             world.pass(DAY);
-            world.ask(Kind::ResolvePayment(resolve("g1", false, 0))).expect("resolved");
+            world.ask(CommandKind::ResolvePayment(resolve("g1", false, 0))).expect("resolved");
             assert!(world.gift("g1").has_ended());
         }),
     ];
@@ -176,7 +183,7 @@ fn the_work_of_one_command_is_bounded() {
     let mut world = World::with_gift(World::paid);
     for number in 1..=120 {
         world
-            .ask(Kind::Edit(Edit { gift_id: "g1".into(), request_id: request(number), ..Edit::default() }))
+            .ask(CommandKind::Edit(Edit { gift_id: "g1".into(), request_id: request(number), ..Edit::default() }))
             .expect("edited");
     }
     cancel(&mut world, "g1");
@@ -185,7 +192,7 @@ fn the_work_of_one_command_is_bounded() {
     assert!(!delete(&mut world, "g1") && world.is_there("g1"));
     assert!(delete(&mut world, "g1") && !tables(&world).contains(&keys::IDEMPOTENCY_RECORD));
     assert_eq!(
-        payment::get_archived(&world.store, SHOP, "g1").expect("read").map(|one| one.refunded_won()),
+        payment::get_archived_summary(&world.store, SHOP, "g1").expect("read").map(|one| one.refunded_won()),
         Some(PRICE)
     );
     for (kind, field) in [
@@ -230,7 +237,7 @@ fn the_last_notification_and_the_providers_errors_do_not_keep_an_erased_recipien
         world.begin("g1", work.round());
         let error = format!("550 {}: mailbox full", friend().email);
         let later = SendLater { gift: "g1".into(), round: work.round(), error, ..SendLater::default() };
-        world.done(&work, Some(Kind::SendLater(later)));
+        world.done(&work, Some(CommandKind::SendLater(later)));
     }
     world.told();
     world.refund("g1", RefundOutcome::Done);
@@ -243,19 +250,19 @@ fn an_erasure_leaves_a_gift_alone_that_has_changed_since_the_search() {
     let mut world = World::with_gift(World::paid);
     let stale = erasure(&world, "g1", true);
     let recipient = Some(Party { phone: "+821055556666".into(), ..friend() });
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("edited");
+    world.ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("edited");
     assert_eq!(ask(&mut world, stale), Ok(false));
     assert!(!world.gift("g1").recipient_erased);
 }
 
 #[test]
 fn the_erasure_of_a_user_clears_the_fingerprint_from_level_3_on() {
-    use domain::users::{Command, Kind as Asked, Users};
+    use domain::users::{Command, CommandKind as Asked, UserBusiness};
     for (level, fingerprint) in [(LEVEL_0_2, 7), (LEVEL_0_3, 0), (FEATURE_LEVEL, 0)] {
         let mut world = World::at_level(level);
         world.accepted("g1");
-        let command = Command { user: sender().id, kind: Some(Asked::EraseGifts(0)) };
-        world.ask(Kind::Business(BusinessCommand::wrap::<Users>(&command))).expect("erased");
+        let command = Command { user: sender().id, kind: Some(Asked::EraseFromSentGifts(0)) };
+        world.ask(CommandKind::Business(BusinessCommand::wrap::<UserBusiness>(&command))).expect("erased");
         assert_eq!(world.gift("g1").reservation_fingerprint, fingerprint);
         world.level = FEATURE_LEVEL;
         erase(&mut world, "g1", false);
@@ -277,11 +284,11 @@ fn stored_bytes_are_unchanged() {
     for (name, bytes) in [
         ("commands", commands.map(|kind| own(kind).encode_length_delimited_to_vec()).concat()),
         ("keys", [keys::gift_retention("shop"), keys::archived_payment("shop", "g1")].concat()),
-        ("cleanup", BusinessCommand::wrap::<gift::Level4Cleanup>(&()).encode_to_vec()),
+        ("cleanup", BusinessCommand::wrap::<gift::Level4CleanupBusiness>(&()).encode_to_vec()),
         ("retention", stored::encode(&30_u32)),
         ("recipient-erased", stored::encode(&Gift { recipient_erased: true, ..Gift::default() })),
     ] {
-        golden.bytes(name, &bytes);
+        golden.assert_matches_and_read(name, &bytes);
     }
-    golden.done();
+    golden.assert_all_files_used();
 }

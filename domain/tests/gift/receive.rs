@@ -2,16 +2,16 @@
 
 use domain::gift::{self, Accept, Party, Redeem, State, Transfer};
 use domain::notification::NotificationKind;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 
 use crate::world::*;
 
-fn accept(link: bytes::Bytes, number: u8) -> Kind {
-    Kind::Accept(Accept { link_hash: link, request_id: request(number) })
+fn accept(link: bytes::Bytes, number: u8) -> CommandKind {
+    CommandKind::Accept(Accept { link_hash: link, request_id: request(number) })
 }
 
-fn redeem(code: bytes::Bytes, number: u8) -> Kind {
-    Kind::Redeem(Redeem { code_hash: code, request_id: request(number), shop: "s".into(), ..Redeem::default() })
+fn redeem(code: bytes::Bytes, number: u8) -> CommandKind {
+    CommandKind::Redeem(Redeem { code_hash: code, request_id: request(number), shop: "s".into(), ..Redeem::default() })
 }
 
 fn pass_on(world: &mut World, number: u8) -> Transfer {
@@ -32,7 +32,7 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         world.told();
         let (old_link, old_code) = (world.link("g1"), world.code("g1"));
         let command = pass_on(&mut world, 2);
-        world.ask(Kind::Transfer(command.clone())).expect("passed on");
+        world.ask(CommandKind::Transfer(command.clone())).expect("passed on");
         assert_eq!((world.state("g1"), world.money()), (state, money), "a transfer keeps the state");
         assert_eq!(world.gift("g1").recipient().name, "준호");
         assert_eq!(
@@ -41,7 +41,9 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         );
         assert_eq!(world.told(), [NotificationKind::Arrived]);
 
-        for stale in [accept(old_link.clone(), 3), Kind::Transfer(Transfer { request_id: request(4), ..command })] {
+        for stale in
+            [accept(old_link.clone(), 3), CommandKind::Transfer(Transfer { request_id: request(4), ..command })]
+        {
             let refusal = world.ask(stale).expect_err("of an earlier holder");
             assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::StaleLink, "link"));
         }
@@ -53,7 +55,7 @@ fn passed_on_once_and_the_old_link_and_code_are_dead() {
         );
 
         let again = pass_on(&mut world, 6);
-        let refusal = world.ask(Kind::Transfer(again)).expect_err("once");
+        let refusal = world.ask(CommandKind::Transfer(again)).expect_err("once");
         assert_eq!((refusal.reason(), refusal.state(), refusal.target_state()), (Reason::TooLate, state, state));
         let (link, code) = (world.link("g1"), world.code("g1"));
         world.ask(accept(link, 7)).expect("accepted by the new holder");
@@ -72,15 +74,15 @@ fn a_transfer_needs_a_reachable_recipient_and_a_new_link_and_code() {
     world.sent("g2");
     let good = pass_on(&mut world, 1);
     let nobody = Transfer { to: Some(Party { name: "?".into(), ..Party::default() }), ..good.clone() };
-    let refusal = world.ask(Kind::Transfer(nobody)).expect_err("nobody");
+    let refusal = world.ask(CommandKind::Transfer(nobody)).expect_err("nobody");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "to"));
     let undrawn = Transfer { secrets: None, ..good.clone() };
-    assert_eq!(world.ask(Kind::Transfer(undrawn)).expect_err("nothing drawn").field, "draw");
+    assert_eq!(world.ask(CommandKind::Transfer(undrawn)).expect_err("nothing drawn").field, "draw");
     let taken = Transfer { secrets: world.gift("g2").secrets, ..good.clone() };
-    assert_eq!(world.ask(Kind::Transfer(taken)).expect_err("taken").reason(), Reason::SecretCollision);
+    assert_eq!(world.ask(CommandKind::Transfer(taken)).expect_err("taken").reason(), Reason::SecretCollision);
     let own = Transfer { secrets: world.gift("g1").secrets, ..good.clone() };
-    assert_eq!(world.ask(Kind::Transfer(own)).expect_err("taken by itself").reason(), Reason::SecretCollision);
-    world.ask(Kind::Transfer(good)).expect("passed on");
+    assert_eq!(world.ask(CommandKind::Transfer(own)).expect_err("taken by itself").reason(), Reason::SecretCollision);
+    world.ask(CommandKind::Transfer(good)).expect("passed on");
 }
 
 #[test]
@@ -106,7 +108,7 @@ fn accepted_once_used_once() {
         (Reason::WrongState, State::Used, State::Accepted)
     );
     let passed = pass_on(&mut world, 7);
-    assert_eq!(world.ask(Kind::Transfer(passed)).expect_err("used").reason(), Reason::WrongState);
+    assert_eq!(world.ask(CommandKind::Transfer(passed)).expect_err("used").reason(), Reason::WrongState);
 }
 
 /// A gift expires on time, whether or not its expiry trigger has run.
@@ -123,7 +125,7 @@ fn nothing_works_from_the_time_of_expiry() {
         (Reason::TooLate, State::Accepted, State::Used)
     );
     let passed = Transfer { link_hash: link, ..pass_on(&mut world, 2) };
-    assert_eq!(world.ask(Kind::Transfer(passed)).expect_err("expired").reason(), Reason::TooLate);
+    assert_eq!(world.ask(CommandKind::Transfer(passed)).expect_err("expired").reason(), Reason::TooLate);
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use domain::gift::{Cancel, Edit, Party, Reserve, ResolveSend, SendLater, State};
 use domain::payment::{Outcome, PaymentAuthorization, RefundOutcome};
 use domain::product::{Product, PutProduct};
-use domain::{Kind, Reason, payment, product};
-use scheduler::command::{Business, Kind as Asked, LocalTime};
+use domain::{CommandKind, Reason, payment, product};
+use scheduler::command::{Business, CommandKind as Asked, LocalTime};
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1};
 
@@ -87,7 +87,7 @@ fn reservations() {
     ];
     let rows = |world: &World| world.store.rows().keys().filter(|key| key[0] >= 0x80).count();
     for (field, command) in cases {
-        let refusal = world.ask(Kind::Reserve(command)).expect_err(field);
+        let refusal = world.ask(CommandKind::Reserve(command)).expect_err(field);
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field), "{refusal}");
         assert!(!refusal.expected.is_empty(), "{refusal:?}");
         assert_eq!((rows(&world), world.live().len()), (0, 0), "{field}: nothing is left");
@@ -102,7 +102,7 @@ fn reservations() {
             p.push_token = "x".repeat(512);
         });
     });
-    world.ask(Kind::Reserve(largest)).expect("reserved");
+    world.ask(CommandKind::Reserve(largest)).expect("reserved");
     world.ask(settle("g1", Outcome::Captured, PRICE)).expect("what was reserved can be scheduled");
     assert_eq!(world.state("g1"), State::Reserved);
 }
@@ -112,12 +112,12 @@ fn records_that_are_not_there_and_outcomes_that_are_none() {
     let mut world = World::default();
     let none = "none".to_owned();
     for command in [
-        Kind::Edit(Edit { gift_id: none.clone(), ..Edit::default() }),
-        Kind::Cancel(Cancel { gift_id: none.clone(), ..Cancel::default() }),
-        Kind::BeginSend(world.begin_send("none", 1)),
+        CommandKind::Edit(Edit { gift_id: none.clone(), ..Edit::default() }),
+        CommandKind::Cancel(Cancel { gift_id: none.clone(), ..Cancel::default() }),
+        CommandKind::BeginSend(world.begin_send("none", 1)),
         sent("none", 1, 1),
-        Kind::SendLater(SendLater { gift: none.clone(), ..SendLater::default() }),
-        Kind::ResolveSend(ResolveSend { gift: none, ..ResolveSend::default() }),
+        CommandKind::SendLater(SendLater { gift: none.clone(), ..SendLater::default() }),
+        CommandKind::ResolveSend(ResolveSend { gift: none, ..ResolveSend::default() }),
     ] {
         let refusal = world.ask(command).expect_err("none");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::NotFound, "gift"));
@@ -139,10 +139,10 @@ fn states_that_do_not_lead_there() {
     for (id, state) in [("pending", State::PendingPayment), ("accepted", State::Accepted)] {
         let gift = id.to_owned();
         for (command, wanted) in [
-            (Kind::Edit(Edit { gift_id: gift.clone(), ..Edit::default() }), State::Reserved),
-            (Kind::Cancel(Cancel { gift_id: gift.clone(), ..Cancel::default() }), State::Cancelled),
+            (CommandKind::Edit(Edit { gift_id: gift.clone(), ..Edit::default() }), State::Reserved),
+            (CommandKind::Cancel(Cancel { gift_id: gift.clone(), ..Cancel::default() }), State::Cancelled),
             (
-                Kind::ResolveSend(ResolveSend {
+                CommandKind::ResolveSend(ResolveSend {
                     gift,
                     reported_by: "lee".into(),
                     check_result: 1,
@@ -171,7 +171,7 @@ fn states_that_do_not_lead_there() {
 #[test]
 fn names_of_tenants_are_checked() {
     let mut world = World::default();
-    let put = encoded(Kind::PutProduct(PutProduct { product: Some(coffee()), expected_version: 0 }));
+    let put = encoded(CommandKind::PutProduct(PutProduct { product: Some(coffee()), expected_version: 0 }));
     for namespace in ["", "a\0b", "Shop", "가", &"x".repeat(65)] {
         let command = Asked::Business(Business { namespace: namespace.into(), body: put.clone() });
         let Answer::Refused(scheduler::reply::Refusal::Business(body)) = world.entry(vec![command]).remove(0) else {
@@ -187,7 +187,7 @@ fn names_of_tenants_are_checked() {
 fn products_have_versions() {
     let mut world = World::default();
     let mut put = |product: Product, expected_version| {
-        world.ask(Kind::PutProduct(PutProduct { product: Some(product), expected_version }))
+        world.ask(CommandKind::PutProduct(PutProduct { product: Some(product), expected_version }))
     };
     let version = |reply: domain::Reply| reply.product.expect("a product").version;
     assert_eq!(put(coffee(), 0).map(version), Ok(1));
@@ -197,11 +197,11 @@ fn products_have_versions() {
     let refusal = put(coffee(), 1).expect_err("an old version");
     assert_eq!((refusal.reason(), refusal.current_version), (Reason::VersionMismatch, 2));
     assert_eq!(put(dearer, 1).map(version), Ok(2), "repeated");
-    let refusal = world.ask(Kind::PutProduct(PutProduct::default())).expect_err("no product");
+    let refusal = world.ask(CommandKind::PutProduct(PutProduct::default())).expect_err("no product");
     assert_eq!(refusal.field, "product");
     for id in ["a", "b", "d"] {
         world
-            .ask(Kind::PutProduct(PutProduct { product: made(|p| p.id = id.into()), expected_version: 0 }))
+            .ask(CommandKind::PutProduct(PutProduct { product: made(|p| p.id = id.into()), expected_version: 0 }))
             .expect("put");
     }
     let ids = |after: &str, max| {
@@ -217,26 +217,29 @@ fn texts_may_have_more_code_points_from_level_2_on() {
     for (level, factor, over) in [(LEVEL_0_1, 1, 0), (LEVEL_0_1, 1, 1), (FEATURE_LEVEL, 4, 0), (FEATURE_LEVEL, 4, 1)] {
         let text = |chars: usize| "가".repeat(chars * factor + over);
         let named = || Some(Party { name: text(60), ..friend() });
-        let put = |product| Kind::PutProduct(PutProduct { product: Some(product), expected_version: 0 });
+        let put = |product| CommandKind::PutProduct(PutProduct { product: Some(product), expected_version: 0 });
         let mut world = World::at_level(level);
         world.sent("sent");
         world.paid("paid");
         let (link, draw) = (world.link("sent"), Some(world.draw()));
         for command in [
-            Kind::Reserve(Reserve { sender: party(|one| one.name = text(60)), ..world.reserve("a") }),
-            Kind::Reserve(Reserve { recipient: named(), ..world.reserve("b") }),
-            Kind::Reserve(Reserve { message: text(500), ..world.reserve("c") }),
-            Kind::Reserve(Reserve { product: Some(Product { name: text(100), ..coffee() }), ..world.reserve("d") }),
-            Kind::Edit(Edit { gift_id: "paid".into(), recipient: named(), ..Edit::default() }),
-            Kind::Edit(Edit { gift_id: "paid".into(), message: Some(text(500)), ..Edit::default() }),
-            Kind::Transfer(domain::gift::Transfer {
+            CommandKind::Reserve(Reserve { sender: party(|one| one.name = text(60)), ..world.reserve("a") }),
+            CommandKind::Reserve(Reserve { recipient: named(), ..world.reserve("b") }),
+            CommandKind::Reserve(Reserve { message: text(500), ..world.reserve("c") }),
+            CommandKind::Reserve(Reserve {
+                product: Some(Product { name: text(100), ..coffee() }),
+                ..world.reserve("d")
+            }),
+            CommandKind::Edit(Edit { gift_id: "paid".into(), recipient: named(), ..Edit::default() }),
+            CommandKind::Edit(Edit { gift_id: "paid".into(), message: Some(text(500)), ..Edit::default() }),
+            CommandKind::Transfer(domain::gift::Transfer {
                 link_hash: link,
                 secrets: draw,
                 to: named(),
                 ..Default::default()
             }),
             put(Product { brand: text(60), ..coffee() }),
-            Kind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
+            CommandKind::PutShop(domain::shop::PutShop { id: "a".into(), name: text(60), expected_version: 0 }),
         ] {
             assert_eq!(world.ask(command.clone()).is_ok(), over == 0, "level {level}: {command:?}");
         }

@@ -4,7 +4,7 @@ use domain::gift::{self, Accept, Redeem, State};
 use domain::notification::NotificationKind;
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use scheduler::time::Timestamp;
 
 use crate::world::*;
@@ -31,12 +31,13 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!(world.told(), [NotificationKind::Sent]);
 
     let (link, code) = (world.link("g1"), world.code("g1"));
-    let reply = world.ask(Kind::Accept(Accept { link_hash: link.clone(), request_id: request(1) })).expect("accepted");
+    let reply =
+        world.ask(CommandKind::Accept(Accept { link_hash: link.clone(), request_id: request(1) })).expect("accepted");
     assert!(reply.gift.is_some_and(|gift| gift.secrets.is_some()), "the holder is shown the code");
     assert_eq!((world.state("g1"), world.told()), (State::Accepted, vec![NotificationKind::Received]));
     world.pass(DAY);
     let redeem = Redeem { code_hash: code, request_id: request(2), shop: "gangnam-1".into(), ..Redeem::default() };
-    let used = world.ask(Kind::Redeem(redeem.clone())).expect("used");
+    let used = world.ask(CommandKind::Redeem(redeem.clone())).expect("used");
     let (log_index, time) = (used.log_index, used.time);
     assert!(
         used.gift.is_some_and(|gift| gift.secrets.is_none() && gift.recent_requests.is_empty()),
@@ -46,7 +47,7 @@ fn reserved_paid_sent_accepted_used() {
     assert_eq!(world.money(), [0, 0, PRICE as i64, 0]);
     assert_eq!(world.live_ids(), [], "nothing is left to be done");
     world.pass(DAY);
-    let again = world.ask(Kind::Redeem(redeem)).expect("the same again");
+    let again = world.ask(CommandKind::Redeem(redeem)).expect("the same again");
     assert_eq!((again.replayed, again.log_index, again.time), (true, log_index, time));
 
     let passed: Vec<State> = world.gift("g1").events.iter().map(|event| event.state()).collect();
@@ -59,14 +60,14 @@ fn reserved_paid_sent_accepted_used() {
 fn a_duplicate_request_gets_the_first_reply_and_a_different_one_is_rejected() {
     let mut world = World::default();
     let command = world.reserve("g1");
-    let first = world.ask(Kind::Reserve(command.clone())).expect("reserved");
+    let first = world.ask(CommandKind::Reserve(command.clone())).expect("reserved");
     world.pass(HOUR);
-    let again = world.ask(Kind::Reserve(command.clone())).expect("the same");
+    let again = world.ask(CommandKind::Reserve(command.clone())).expect("the same");
     assert!(again.replayed && !first.replayed);
     assert_eq!((again.log_index, again.time), (first.log_index, first.time), "the receipt of the first time");
     assert_eq!(again.gift, first.gift);
     let other = gift::Reserve { reservation_fingerprint: 8, ..command };
-    let refusal = world.ask(Kind::Reserve(other)).expect_err("another content");
+    let refusal = world.ask(CommandKind::Reserve(other)).expect_err("another content");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::AlreadyExists, "gift"));
     assert_eq!(world.live().len(), 1);
 }
@@ -98,7 +99,7 @@ fn moments_are_ten_minutes_to_366_days_ahead() {
             .enumerate()
     {
         let command = reserve(&format!("g{number}"), world.now + ahead);
-        match world.ask(Kind::Reserve(command)) {
+        match world.ask(CommandKind::Reserve(command)) {
             Ok(_) => assert!(allowed, "{ahead}"),
             Err(refusal) => {
                 assert!(!allowed, "{ahead}: {refusal}");
@@ -108,7 +109,7 @@ fn moments_are_ten_minutes_to_366_days_ahead() {
     }
     // Extreme timestamps do not overflow.
     for send_at in [0, u64::MAX] {
-        world.ask(Kind::Reserve(reserve("g9", send_at))).expect_err("out of range");
+        world.ask(CommandKind::Reserve(reserve("g9", send_at))).expect_err("out of range");
     }
 }
 

@@ -6,7 +6,7 @@ use domain::payment::{
     Outcome, PaymentState, RefundOutcome, RefundState, RefundWork, ResolvePayment, ResolveRefund, RetryRefund,
 };
 use domain::triggers::Purpose;
-use domain::{Kind, Reason, Refusal};
+use domain::{CommandKind, Reason, Refusal};
 use prost::Message;
 
 use crate::world::*;
@@ -17,7 +17,7 @@ const WON: i64 = PRICE as i64;
 fn unknown() -> World {
     let mut world = World::default();
     let send_at = world.now + 3 * DAY;
-    world.ask(Kind::Reserve(reserve("g1", send_at))).expect("reserved");
+    world.ask(CommandKind::Reserve(reserve("g1", send_at))).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
     while !world.gift("g1").needs_review {
         world.provider(Purpose::QueryPayment, Outcome::Unknown, 0);
@@ -29,7 +29,9 @@ fn unknown() -> World {
 /// Returns a world with a cancelled gift whose refund the provider has rejected.
 fn refused() -> World {
     let mut world = World::with_gift(World::paid);
-    world.ask(Kind::Cancel(domain::gift::Cancel { gift_id: "g1".into(), ..Default::default() })).expect("cancelled");
+    world
+        .ask(CommandKind::Cancel(domain::gift::Cancel { gift_id: "g1".into(), ..Default::default() }))
+        .expect("cancelled");
     world.told();
     world.refund("g1", RefundOutcome::Refused);
     assert_eq!((world.told(), world.money()), (vec![NotificationKind::Attention], [0, WON, 0, 0]));
@@ -41,7 +43,7 @@ fn event_texts(world: &World) -> Vec<String> {
 }
 
 fn states(refusal: &Refusal) -> (Reason, &str, &str, &str) {
-    let (found, wanted) = refusal.state_names();
+    let (found, wanted) = refusal.current_and_target_state_names();
     (refusal.reason(), &refusal.field, found, wanted)
 }
 
@@ -53,7 +55,7 @@ fn an_operator_resolves_a_payment_as_captured_or_not() {
         (false, 0, State::Failed, [0; 4], NotificationKind::Declined),
     ] {
         let mut world = unknown();
-        let reply = world.ask(Kind::ResolvePayment(resolve("g1", captured, won))).expect("resolved");
+        let reply = world.ask(CommandKind::ResolvePayment(resolve("g1", captured, won))).expect("resolved");
         let gift = world.gift("g1");
         assert_eq!((gift.state(), gift.needs_review, world.money()), (state, false, money));
         assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![news]));
@@ -70,7 +72,7 @@ fn an_operator_resolves_a_payment_as_captured_or_not() {
 #[test]
 fn a_wrong_captured_amount_is_refunded() {
     let mut world = unknown();
-    world.ask(Kind::ResolvePayment(resolve("g1", true, PRICE + 1))).expect("resolved");
+    world.ask(CommandKind::ResolvePayment(resolve("g1", true, PRICE + 1))).expect("resolved");
     assert_eq!((world.state("g1"), world.money()), (State::Failed, [0, WON + 1, 0, 0]));
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, WON + 1]));
@@ -81,11 +83,11 @@ fn the_payment_of_another_owner_settles_nothing() {
     let mut world = unknown();
     for payment_key in ["", "key-g2"] {
         let command = ResolvePayment { payment_key: payment_key.into(), ..resolve("g1", true, 0) };
-        let refusal = world.ask(Kind::ResolvePayment(command)).expect_err("another payment's");
+        let refusal = world.ask(CommandKind::ResolvePayment(command)).expect_err("another payment's");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "payment_key"));
         assert!(refusal.expected.contains("key-g1"), "{refusal}");
     }
-    let refusal = world.ask(Kind::ResolvePayment(resolve("g1", true, u64::MAX))).expect_err("no amount");
+    let refusal = world.ask(CommandKind::ResolvePayment(resolve("g1", true, u64::MAX))).expect_err("no amount");
     assert_eq!(refusal.field, "captured_won");
     assert!(world.gift("g1").needs_review, "it waits as before");
 }
@@ -93,7 +95,7 @@ fn the_payment_of_another_owner_settles_nothing() {
 #[test]
 fn money_that_was_given_back_by_other_means_is_back() {
     let mut world = refused();
-    let reply = world.ask(Kind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
+    let reply = world.ask(CommandKind::ResolveRefund(resolve_refund("g1"))).expect("resolved");
     let gift = world.gift("g1");
     assert_eq!((gift.state(), gift.needs_review, world.money()), (State::Refunded, false, [0, 0, 0, WON]));
     assert_eq!((reply.payment, world.told()), (Some(world.payment("g1")), vec![NotificationKind::Refunded]));
@@ -110,7 +112,7 @@ fn a_refund_is_retried_on_every_request() {
     let mut world = refused();
     let mut keys = Vec::new();
     for outcome in [RefundOutcome::Refused, RefundOutcome::Done] {
-        let reply = world.ask(Kind::RetryRefund(retry_refund("g1"))).expect("asked for");
+        let reply = world.ask(CommandKind::RetryRefund(retry_refund("g1"))).expect("asked for");
         assert_eq!(reply.payment.map(|payment| payment.refund()), Some(RefundState::Requested));
         assert!(!world.gift("g1").needs_review, "it is the provider's turn");
         assert_eq!(world.money(), [0, WON, 0, 0], "it is still on its way");
@@ -136,7 +138,7 @@ fn a_dead_lettered_refund_can_be_retried() {
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, 1);
     world.all_die(Purpose::Refund);
     assert_eq!((world.gift("g1").needs_review, world.payment("g1").refund()), (true, RefundState::Failed));
-    world.ask(Kind::RetryRefund(retry_refund("g1"))).expect("asked for");
+    world.ask(CommandKind::RetryRefund(retry_refund("g1"))).expect("asked for");
     world.refund("g1", RefundOutcome::Done);
     assert_eq!((world.state("g1"), world.money()), (State::Refunded, [0, 0, 0, 1]));
 }
@@ -145,13 +147,14 @@ fn a_dead_lettered_refund_can_be_retried() {
 #[test]
 fn a_duplicate_request_gets_the_first_reply() {
     let mut world = unknown();
-    let captured = Kind::ResolvePayment(ResolvePayment { request_id: request(1), ..resolve("g1", true, PRICE + 1) });
+    let captured =
+        CommandKind::ResolvePayment(ResolvePayment { request_id: request(1), ..resolve("g1", true, PRICE + 1) });
     let first = world.ask(captured.clone()).expect("resolved");
     world.refund("g1", RefundOutcome::Refused);
-    let retry = Kind::RetryRefund(RetryRefund { request_id: request(2), ..retry_refund("g1") });
+    let retry = CommandKind::RetryRefund(RetryRefund { request_id: request(2), ..retry_refund("g1") });
     let second = world.ask(retry.clone()).expect("asked for");
     world.refund("g1", RefundOutcome::Refused);
-    let back = Kind::ResolveRefund(ResolveRefund { request_id: request(3), ..resolve_refund("g1") });
+    let back = CommandKind::ResolveRefund(ResolveRefund { request_id: request(3), ..resolve_refund("g1") });
     let third = world.ask(back.clone()).expect("resolved");
     let (gift, payment, money) = (world.gift("g1"), world.payment("g1"), world.money());
     for (command, reply) in [(captured, first), (retry, second), (back, third)] {
@@ -160,7 +163,7 @@ fn a_duplicate_request_gets_the_first_reply() {
         assert_eq!(again.payment.as_ref(), Some(&payment));
     }
     assert_eq!((world.gift("g1"), world.payment("g1"), world.money()), (gift, payment, money));
-    let other = Kind::RetryRefund(RetryRefund { request_id: request(3), ..retry_refund("g1") });
+    let other = CommandKind::RetryRefund(RetryRefund { request_id: request(3), ..retry_refund("g1") });
     assert_eq!(world.ask(other).expect_err("used by another command").field, "request_id");
 }
 
@@ -170,10 +173,10 @@ fn resolving_without_need_is_rejected_with_both_states() {
     let mut world = World::default();
     let check = |world: &mut World, payment: PaymentState, refund: RefundState| {
         for (command, what, found, wanted) in [
-            (Kind::ResolvePayment(resolve("g1", true, 0)), "payment", payment.name(), "DONE"),
-            (Kind::ResolvePayment(resolve("g1", false, 0)), "payment", payment.name(), "FAIL"),
-            (Kind::ResolveRefund(resolve_refund("g1")), "refund", refund.name(), "DONE"),
-            (Kind::RetryRefund(retry_refund("g1")), "refund", refund.name(), "REQUESTED"),
+            (CommandKind::ResolvePayment(resolve("g1", true, 0)), "payment", payment.name(), "DONE"),
+            (CommandKind::ResolvePayment(resolve("g1", false, 0)), "payment", payment.name(), "FAIL"),
+            (CommandKind::ResolveRefund(resolve_refund("g1")), "refund", refund.name(), "DONE"),
+            (CommandKind::RetryRefund(retry_refund("g1")), "refund", refund.name(), "REQUESTED"),
         ] {
             let refusal = world.ask(command).expect_err("nobody is needed");
             assert_eq!(states(&refusal), (Reason::WrongState, what, found, wanted));
@@ -181,7 +184,7 @@ fn resolving_without_need_is_rejected_with_both_states() {
             assert!(text.contains(what) && text.contains(found) && text.contains(wanted), "{text}");
         }
     };
-    let missing = world.ask(Kind::ResolvePayment(resolve("g1", true, 0))).expect_err("none");
+    let missing = world.ask(CommandKind::ResolvePayment(resolve("g1", true, 0))).expect_err("none");
     assert_eq!((missing.reason(), missing.field.as_str()), (Reason::NotFound, "payment"));
     world.reserved("g1");
     check(&mut world, PaymentState::InProgress, RefundState::None);

@@ -5,10 +5,10 @@ use domain::gift::{
     self, Accept, Cancel, Edit, GiftSecrets, Party, ResolveSend, SendCheckResult, SendUnknown, State, Transfer,
 };
 use domain::payment::RefundOutcome;
-use domain::recovery::{self, LostRedemption, Recovery};
+use domain::recovery::{self, BackupRestoreBusiness, LostRedemption};
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind, Reason};
-use scheduler::command::{Kind as Asked, Requeue};
+use domain::{BusinessCommand, CommandKind, Reason};
+use scheduler::command::{CommandKind as Asked, Requeue};
 
 use crate::support;
 use crate::world::*;
@@ -21,7 +21,7 @@ fn mark(world: &mut World, former: Option<GiftSecrets>, is_key_lost: bool) {
         is_gift_key_lost: is_key_lost,
         ..Default::default()
     };
-    world.ask(Kind::Business(BusinessCommand::wrap::<Recovery>(&command))).expect("marked");
+    world.ask(CommandKind::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command))).expect("marked");
 }
 
 /// Returns a partition in which `g1` is due, and has come as far as this state.
@@ -32,13 +32,15 @@ fn due(state: State) -> World {
         let turn = world.begin("g1", 1);
         if state == State::SendUnknown {
             let unknown = SendUnknown { gift: "g1".into(), round: 1, ..SendUnknown::default() };
-            world.done(&work, Some(Kind::SendUnknown(unknown)));
+            world.done(&work, Some(CommandKind::SendUnknown(unknown)));
         } else if state.is_held_by_recipient() {
             world.done(&work, Some(sent("g1", 1, turn.channel)));
         }
     }
     if state == State::Accepted {
-        world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
+        world
+            .ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() }))
+            .expect("accepted");
     }
     world.told();
     assert_eq!(world.state("g1"), state);
@@ -78,13 +80,13 @@ fn a_former_link_and_code_work_until_the_gift_has_another_holder() {
     // A second restore keeps them.
     mark(&mut world, None, false);
     send(&mut world);
-    let accept = || Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
+    let accept = || CommandKind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() });
     world.ask(accept()).expect("accepted");
     assert!(has_code(&world, &code) && has_code(&world, &world.code("g1")));
 
     let (to, draw) = (Some(stranger()), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link.clone(), request_id: Bytes::new(), to, secrets: draw }))
+        .ask(CommandKind::Transfer(Transfer { link_hash: link.clone(), request_id: Bytes::new(), to, secrets: draw }))
         .expect("transferred");
     assert!(!has_code(&world, &code));
     assert!(world.ask(accept()).is_err());
@@ -95,7 +97,7 @@ fn only_the_seller_cancels_a_gift_in_doubt_after_its_time() {
     for state in [State::Reserved, State::Sending, State::SendUnknown] {
         let mut world = due(state);
         let cancel = |by: &str| {
-            Kind::Cancel(Cancel { gift_id: "g1".into(), expected_sender_id: by.into(), ..Cancel::default() })
+            CommandKind::Cancel(Cancel { gift_id: "g1".into(), expected_sender_id: by.into(), ..Cancel::default() })
         };
         assert!(world.ask(cancel("")).is_err(), "{state:?}");
         mark(&mut world, None, false);
@@ -132,10 +134,10 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
             let (found, by) = (SendCheckResult::Sent.into(), "lee".into());
             let resolve =
                 ResolveSend { gift: "g1".into(), check_result: found, reported_by: by, ..ResolveSend::default() };
-            world.ask(Kind::ResolveSend(resolve)).expect("resolved");
+            world.ask(CommandKind::ResolveSend(resolve)).expect("resolved");
         }
         assert!(is_listed(&world), "{state:?}");
-        assert!(world.gift("g1").resent_at.is_empty());
+        assert!(world.gift("g1").recent_resend_times.is_empty());
         let reminder = world.wait_for(Purpose::Remind);
         world.run_internal(&reminder);
         world.told();
@@ -148,7 +150,7 @@ fn a_lost_link_is_listed_until_a_resend_replaces_it() {
         let (recipient, draw) = (Some(stranger()), Some(world.draw()));
         let redirect =
             Edit { gift_id: "g1".into(), expected_sender_id: sender().id, recipient, secrets: draw, ..Edit::default() };
-        assert_eq!(world.ask(Kind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);
+        assert_eq!(world.ask(CommandKind::Edit(redirect)).unwrap_err().reason(), Reason::WrongState);
 
         resend(&mut world, 2);
         let link = world.link("g1");
@@ -170,7 +172,7 @@ fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
             let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
             world.done(&work, Some(sent("g1", 1, turn.channel)));
         } else {
-            world.ask(Kind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
+            world.ask(CommandKind::Cancel(Cancel { gift_id: "g1".into(), ..Cancel::default() })).expect("cancelled");
         }
         assert_eq!(world.state("g1"), if is_requeued { State::Sent } else { State::Cancelled });
         assert!(!is_listed(&world), "{state:?}");
@@ -181,7 +183,7 @@ fn a_dead_send_trigger_does_not_refund_a_gift_in_doubt() {
 fn a_lost_use_is_recorded_without_the_code() {
     let lost_use = Some(LostRedemption { shop: "cafe".into(), operator: "lee".into() });
     let command = recovery::Command { gift_id: "g1".into(), lost_redemption: lost_use, ..Default::default() };
-    let used = || Kind::Business(BusinessCommand::wrap::<Recovery>(&command));
+    let used = || CommandKind::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command));
     assert!(due(State::Reserved).ask(used()).is_err(), "no restore found it due");
     for state in [State::Reserved, State::Sending, State::SendUnknown, State::Sent, State::Accepted] {
         let mut world = due(state);

@@ -1,11 +1,11 @@
 //! Undoing the redemption of a gift.
 
 use bytes::Bytes;
-use domain::gift::{Gift, GiftReturns, Redeem, Redemption, State, UndoRedemption};
+use domain::gift::{Gift, Redeem, Redemption, State, UndoRedemption, UndoRedemptionBusiness};
 use domain::payment::RefundOutcome;
-use domain::redemption::ShopKey;
+use domain::redemption::ShopApiKey;
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind, stored};
+use domain::{BusinessCommand, CommandKind, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
@@ -13,11 +13,11 @@ use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_4};
 use crate::support;
 use crate::world::*;
 
-fn key(id: &str, shop: &str) -> Option<ShopKey> {
-    Some(ShopKey { id: id.into(), shop: shop.into() })
+fn key(id: &str, shop: &str) -> Option<ShopApiKey> {
+    Some(ShopApiKey { id: id.into(), shop: shop.into() })
 }
 
-fn till() -> Option<ShopKey> {
+fn till() -> Option<ShopApiKey> {
     key("till-1", "jongno")
 }
 
@@ -30,15 +30,15 @@ fn redeem(world: &mut World, id: u8) -> Result<(), String> {
         shop_key: till(),
         ..Redeem::default()
     };
-    world.ask(Kind::Redeem(command)).map(drop).map_err(|refusal| refusal.reason_name)
+    world.ask(CommandKind::Redeem(command)).map(drop).map_err(|refusal| refusal.reason_name)
 }
 
 /// Returns a use of `g1`, and describes the answer.
-fn undo(world: &mut World, request: Bytes, shop_key: Option<ShopKey>) -> String {
+fn undo(world: &mut World, request: Bytes, shop_key: Option<ShopApiKey>) -> String {
     let command = UndoRedemption { code_hash: world.code("g1"), redemption_request_id: request, shop_key };
     match world
-        .ask(Kind::Business(BusinessCommand::wrap::<GiftReturns>(&command)))
-        .map(|reply| reply.decode_business_answer::<GiftReturns>().expect("an answer"))
+        .ask(CommandKind::Business(BusinessCommand::wrap::<UndoRedemptionBusiness>(&command)))
+        .map(|reply| reply.decode_business_answer::<UndoRedemptionBusiness>().expect("an answer"))
     {
         Ok(answered) if answered.answer.is_use_unknown => "unknown".into(),
         Ok(answered) if answered.replayed => "repeated".into(),
@@ -124,9 +124,10 @@ fn a_gift_that_is_returned_after_its_validity_expires_at_once() {
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/gift-returns"));
     let command = UndoRedemption { code_hash: request(1), redemption_request_id: request(2), shop_key: till() };
-    golden.bytes("return", &BusinessCommand::wrap::<GiftReturns>(&command).encode_to_vec());
-    golden.bytes("redeem", &Redeem { shop_key: till(), ..Redeem::default() }.encode_to_vec());
+    golden
+        .assert_matches_and_read("return", &BusinessCommand::wrap::<UndoRedemptionBusiness>(&command).encode_to_vec());
+    golden.assert_matches_and_read("redeem", &Redeem { shop_key: till(), ..Redeem::default() }.encode_to_vec());
     let redemption = Some(Box::new(Redemption { request_id: request(2), shop_key_id: "k".into(), returned_at: 3 }));
-    golden.bytes("gift", &stored::encode(&Gift { redemption, ..Gift::default() }));
-    golden.done();
+    golden.assert_matches_and_read("gift", &stored::encode(&Gift { redemption, ..Gift::default() }));
+    golden.assert_all_files_used();
 }

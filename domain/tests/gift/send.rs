@@ -4,22 +4,22 @@ use domain::gift::{BeginSend, Edit, Party, ResolveSend, SendAttempt, SendCheckRe
 use domain::notification::{Channel, NotificationKind};
 use domain::payment::RefundOutcome;
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use scheduler::reply::Reply as Answer;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_1, LEVEL_0_3};
 
 use crate::world::*;
 
-fn later(round: u32, outage: bool, after_ms: u64) -> Kind {
-    Kind::SendLater(SendLater { gift: "g1".into(), round, error: "503".into(), outage, after_ms, turn: 0 })
+fn later(round: u32, outage: bool, after_ms: u64) -> CommandKind {
+    CommandKind::SendLater(SendLater { gift: "g1".into(), round, error: "503".into(), outage, after_ms, turn: 0 })
 }
 
-fn unknown(round: u32) -> Kind {
-    Kind::SendUnknown(SendUnknown { gift: "g1".into(), round, error: "cut off".into(), turn: 0 })
+fn unknown(round: u32) -> CommandKind {
+    CommandKind::SendUnknown(SendUnknown { gift: "g1".into(), round, error: "cut off".into(), turn: 0 })
 }
 
-fn resolve(found: SendCheckResult, by: &str) -> Kind {
-    Kind::ResolveSend(ResolveSend {
+fn resolve(found: SendCheckResult, by: &str) -> CommandKind {
+    CommandKind::ResolveSend(ResolveSend {
         gift: "g1".into(),
         check_result: found.into(),
         provider_id: "m-9".into(),
@@ -60,7 +60,7 @@ fn channels_are_tried_in_order_until_one_takes_it() {
     let mut rejected = vec![];
     for _ in 0..3 {
         let command = BeginSend { rejected: rejected.clone(), ..world.begin_send("g1", 1) };
-        let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+        let turn = world.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn");
         assert!(!turn.resumed && !turn.over, "{turn:?}");
         tried.push(turn.channel());
         rejected = vec![refused(turn.channel())];
@@ -79,7 +79,7 @@ fn channels_are_tried_in_order_until_one_takes_it() {
 fn turn_without(world: &mut World, channels: &[Channel]) -> (Channel, bool) {
     let without_provider = channels.iter().copied().map(i32::from).collect();
     let command = BeginSend { without_provider, ..world.begin_send("g1", 1) };
-    let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+    let turn = world.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn");
     (turn.channel(), turn.resumed)
 }
 
@@ -109,7 +109,7 @@ fn a_duplicate_request_gets_its_turn_again_while_that_is_the_newest() {
     let turns = |mut world: World, nonces: &[u64]| -> Vec<(u32, bool)> {
         let turn = |nonce: &u64| {
             let command = BeginSend { nonce: *nonce, ..world.begin_send("g1", 1) };
-            let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+            let turn = world.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn");
             (turn.number, turn.resumed)
         };
         nonces.iter().map(turn).collect()
@@ -136,7 +136,7 @@ fn a_gift_that_every_channel_rejects_fails_and_is_refunded() {
     let (mut world, work) = begun();
     let rejected = [Channel::Kakao, Channel::Sms, Channel::Email].map(refused).to_vec();
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
-    assert!(world.ask(Kind::BeginSend(command)).expect("over").turn.expect("a turn").over);
+    assert!(world.ask(CommandKind::BeginSend(command)).expect("over").turn.expect("a turn").over);
     world.done(&work, None);
     assert_eq!((world.state("g1"), world.told()), (State::Failed, vec![NotificationKind::Failed]));
     world.refund("g1", RefundOutcome::Done);
@@ -154,12 +154,12 @@ fn a_gift_waits_for_a_provider_that_rejects_all_messages() {
     world.begin("g1", 1);
     let rejected = vec![account(Channel::Kakao), account(Channel::Sms)];
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
-    let turn = world.ask(Kind::BeginSend(command));
+    let turn = world.ask(CommandKind::BeginSend(command));
     let turn = turn.expect("a turn").turn.expect("a turn");
     assert_eq!((turn.channel(), turn.later), (Channel::Email, false));
     let rejected = vec![refused(Channel::Email)];
     let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
-    let turn = world.ask(Kind::BeginSend(command));
+    let turn = world.ask(CommandKind::BeginSend(command));
     let turn = turn.expect("an answer").turn.expect("a turn");
     assert!(turn.later && !turn.over, "{turn:?}");
     assert_eq!((world.state("g1"), world.told()), (State::Sending, vec![]));
@@ -185,7 +185,7 @@ fn channels_that_the_recipient_does_not_have_are_not_kept() {
     for channel in [-1, 0, 4, 5, 99, i32::MAX] {
         let rejected = vec![SendAttempt { channel, ..SendAttempt::default() }];
         let command = BeginSend { rejected, ..world.begin_send("g1", 1) };
-        world.ask(Kind::BeginSend(command)).expect("a turn");
+        world.ask(CommandKind::BeginSend(command)).expect("a turn");
     }
     assert_eq!(world.gift("g1").send_progress.expect("begun").rejected_attempts, []);
 }
@@ -195,7 +195,7 @@ fn whom_no_channel_reaches_the_sender_passes_the_link_on() {
     let mut world = World::default();
     let send_at = world.paid("g1");
     let recipient = Some(Party { name: "?".into(), ..Party::default() });
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("changed");
+    world.ask(CommandKind::Edit(Edit { gift_id: "g1".into(), recipient, ..Edit::default() })).expect("changed");
     world.told();
     world.pass_to(send_at);
     let work = world.work(Purpose::Send);
@@ -304,7 +304,7 @@ fn reports_of_an_earlier_round_change_nothing() {
         assert!(world.ask(report).expect("nothing").replayed);
     }
     assert!(world.begin("g1", 1).over);
-    assert_eq!((world.state("g1"), world.gift("g1").send_progress.expect("begun").round), (State::Sending, 2));
+    assert_eq!((world.state("g1"), world.gift("g1").send_progress.expect("begun").retry_round), (State::Sending, 2));
 }
 
 /// An executor has lost its lease to another, which is sending. Then the first one's report arrives.
@@ -325,17 +325,17 @@ fn a_report_about_an_earlier_turn_does_not_count() {
         };
         let later = SendLater { gift: "g1".into(), round: 1, turn, ..SendLater::default() };
         let unknown = SendUnknown { gift: "g1".into(), round: 1, turn, ..SendUnknown::default() };
-        for report in [Kind::SendLater(later), Kind::SendUnknown(unknown)] {
+        for report in [CommandKind::SendLater(later), CommandKind::SendUnknown(unknown)] {
             let mut world = begun();
             let (work, before) = (world.work(Purpose::Send), world.gift("g1"));
             let answer = world.done(&work, Some(report));
-            assert_eq!(matches!(answer, Answer::Decided(_)), counts, "{level} {turn}: {answer:?}");
+            assert_eq!(matches!(answer, Answer::OutcomeDecided(_)), counts, "{level} {turn}: {answer:?}");
             // The whole completion is rejected, so the executor that is sending still has its trigger.
             assert!(counts || world.gift("g1") == before && world.work(Purpose::Send) == work);
         }
         let mut world = begun();
         let command = BeginSend { rejected: vec![refused(Channel::Kakao)], turn, ..world.begin_send("g1", 1) };
-        let turn = world.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn");
+        let turn = world.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn");
         assert_eq!((turn.channel(), turn.resumed), if counts { (Channel::Sms, false) } else { (Channel::Kakao, true) });
     }
 }
@@ -391,12 +391,12 @@ fn a_turn_is_granted_when_it_is_due_and_in_the_named_round() {
     let mut world = World::default();
     let send_at = world.paid("g1");
     let command = world.begin_send("g1", 1);
-    let refusal = world.ask(Kind::BeginSend(command)).expect_err("early");
+    let refusal = world.ask(CommandKind::BeginSend(command)).expect_err("early");
     assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, "gift"));
     world.pass_to(send_at);
     for round in [0, 2, u32::MAX] {
         let command = world.begin_send("g1", round);
-        assert_eq!(world.ask(Kind::BeginSend(command)).expect_err("no such round").field, "round");
+        assert_eq!(world.ask(CommandKind::BeginSend(command)).expect_err("no such round").field, "round");
     }
     let good = world.begin_send("g1", 1);
     for (field, command) in [
@@ -408,14 +408,14 @@ fn a_turn_is_granted_when_it_is_due_and_in_the_named_round() {
         ("expires_at", BeginSend { remind_at: vec![2, 1], ..good.clone() }),
         ("expires_at", BeginSend { remind_at: vec![1; 9], ..good.clone() }),
     ] {
-        let refusal = world.ask(Kind::BeginSend(command)).expect_err("out of range");
+        let refusal = world.ask(CommandKind::BeginSend(command)).expect_err("out of range");
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
     }
     // The expiry can be scheduled even for the longest validity.
     let longest = BeginSend { expires_at: world.now + 3_652 * DAY, remind_at: vec![], ..good };
-    world.ask(Kind::BeginSend(longest)).expect("a turn");
+    world.ask(CommandKind::BeginSend(longest)).expect("a turn");
     let work = world.work(Purpose::Send);
-    assert!(matches!(world.done(&work, Some(sent("g1", 1, 1))), Answer::Decided(_)));
+    assert!(matches!(world.done(&work, Some(sent("g1", 1, 1))), Answer::OutcomeDecided(_)));
     assert_eq!(world.state("g1"), State::Sent);
 }
 
@@ -426,7 +426,7 @@ fn a_code_that_is_taken_is_generated_again() {
     let send_at = world.paid("g1");
     world.pass_to(send_at);
     let taken = BeginSend { secrets: world.gift("g0").secrets, ..world.begin_send("g1", 1) };
-    let refusal = world.ask(Kind::BeginSend(taken)).expect_err("taken");
+    let refusal = world.ask(CommandKind::BeginSend(taken)).expect_err("taken");
     assert_eq!(refusal.reason(), Reason::SecretCollision);
     assert_eq!(world.state("g1"), State::Reserved);
     assert!(!world.begin("g1", 1).over);
@@ -477,10 +477,10 @@ fn a_full_entry_of_dead_letters_does_not_halt() {
     let works: Vec<Work> = world.fired();
     assert_eq!(works.len(), 2, "a payment and a sending");
     let mut entry: Vec<_> = works.iter().map(fail).collect();
-    let filler = scheduler::command::Kind::Cancel(scheduler::command::Cancel::default());
-    entry.resize(scheduler::lane::Generation::COMMANDS_PER_ENTRY_MAX, filler);
+    let filler = scheduler::command::CommandKind::Cancel(scheduler::command::Cancel::default());
+    entry.resize(scheduler::lane::Generation::GENERATIONS_PER_ENTRY_MAX, filler);
     let answers = world.entry(entry);
-    assert!(answers[..2].iter().all(|answer| matches!(answer, Answer::Decided(_))), "{:?}", &answers[..2]);
+    assert!(answers[..2].iter().all(|answer| matches!(answer, Answer::OutcomeDecided(_))), "{:?}", &answers[..2]);
     assert_eq!((world.state("g1"), world.gift("g1").needs_review), (State::Failed, true));
     assert_eq!((world.state("g2"), world.gift("g2").needs_review), (State::PendingPayment, true));
     world.ask(settle_refund("g1", RefundOutcome::Done)).expect("done by hand");
@@ -491,9 +491,9 @@ fn a_full_entry_of_dead_letters_does_not_halt() {
 #[test]
 fn a_full_entry_has_no_room_for_a_reservation() {
     let mut world = World::default();
-    let mut entry = vec![business(Kind::Reserve(world.reserve("g1")))];
-    let filler = scheduler::command::Kind::Cancel(scheduler::command::Cancel::default());
-    entry.resize(scheduler::lane::Generation::COMMANDS_PER_ENTRY_MAX, filler);
+    let mut entry = vec![business(CommandKind::Reserve(world.reserve("g1")))];
+    let filler = scheduler::command::CommandKind::Cancel(scheduler::command::Cancel::default());
+    entry.resize(scheduler::lane::Generation::GENERATIONS_PER_ENTRY_MAX, filler);
     let Answer::Refused(scheduler::reply::Refusal::Business(body)) = world.entry(entry).remove(0) else {
         panic!("not refused")
     };

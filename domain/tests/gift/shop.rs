@@ -7,7 +7,7 @@ use domain::shop::{
     self, AddTerminal, AttemptDecisionKind, CountAttempt, FAILURES_MAX, ForgetAttempt, PutShop, RevokeTerminal,
     Terminal, UnlockTerminal,
 };
-use domain::{Kind, Reason, Refusal, Reply};
+use domain::{CommandKind, Reason, Refusal, Reply};
 use proptest::prelude::*;
 use scheduler::time::Timestamp;
 
@@ -16,18 +16,23 @@ use crate::world::*;
 const RIGHT: &[u8] = &[7; 16];
 const WRONG: &[u8] = &[8; 16];
 
-fn put(name: &str) -> Kind {
-    Kind::PutShop(PutShop { id: "jongno".into(), name: name.into(), expected_version: 0 })
+fn put(name: &str) -> CommandKind {
+    CommandKind::PutShop(PutShop { id: "jongno".into(), name: name.into(), expected_version: 0 })
 }
 
-fn add(terminal: &str, secret: &'static [u8], request: Bytes) -> Kind {
+fn add(terminal: &str, secret: &'static [u8], request: Bytes) -> CommandKind {
     let (shop, terminal) = ("jongno".into(), terminal.into());
-    Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash: Bytes::from_static(secret), request_id: request })
+    CommandKind::AddTerminal(AddTerminal {
+        shop,
+        terminal,
+        secret_hash: Bytes::from_static(secret),
+        request_id: request,
+    })
 }
 
-fn count(secret: &'static [u8], code: u32, request: Bytes) -> Kind {
+fn count(secret: &'static [u8], code: u32, request: Bytes) -> CommandKind {
     let (shop, terminal, code) = ("jongno".into(), "till-1".into(), Bytes::copy_from_slice(&code.to_be_bytes()));
-    Kind::CountTerminalAttempt(CountAttempt {
+    CommandKind::CountTerminalAttempt(CountAttempt {
         shop,
         terminal,
         secret_hash: Bytes::from_static(secret),
@@ -36,20 +41,20 @@ fn count(secret: &'static [u8], code: u32, request: Bytes) -> Kind {
     })
 }
 
-fn forget(number: u64) -> Kind {
-    Kind::ForgetTerminalAttempt(ForgetAttempt {
+fn forget(number: u64) -> CommandKind {
+    CommandKind::ForgetTerminalAttempt(ForgetAttempt {
         shop: "jongno".into(),
         terminal: "till-1".into(),
         attempt_number: number,
     })
 }
 
-fn unlock() -> Kind {
-    Kind::UnlockTerminal(UnlockTerminal { shop: "jongno".into(), terminal: "till-1".into() })
+fn unlock() -> CommandKind {
+    CommandKind::UnlockTerminal(UnlockTerminal { shop: "jongno".into(), terminal: "till-1".into() })
 }
 
-fn revoke() -> Kind {
-    Kind::RevokeTerminal(RevokeTerminal { shop: "jongno".into(), terminal: "till-1".into() })
+fn revoke() -> CommandKind {
+    CommandKind::RevokeTerminal(RevokeTerminal { shop: "jongno".into(), terminal: "till-1".into() })
 }
 
 /// Returns a world with a shop and a terminal.
@@ -72,7 +77,7 @@ impl World {
     /// Tries a code, and returns the number of the counted attempt.
     fn attempt(&mut self, code: u32) -> Result<u64, Refusal> {
         let verdict = self.ask(count(RIGHT, code, Bytes::new()))?.terminal_decision.expect("a verdict");
-        assert_eq!(verdict.kind(), AttemptDecisionKind::Admitted);
+        assert_eq!(verdict.kind(), AttemptDecisionKind::MayLookUpCode);
         Ok(verdict.attempt_number)
     }
 }
@@ -85,7 +90,7 @@ fn shops_are_made_and_named() {
     assert_eq!(world.ask(put("종로점")).expect("the same").shop, Some(made));
     assert_eq!(world.ask(put("종로 2호점")).expect("named").shop.map(|shop| shop.version), Some(2));
     let stale = PutShop { id: "jongno".into(), name: "다른 이름".into(), expected_version: 1 };
-    let refusal = world.ask(Kind::PutShop(stale)).expect_err("another version");
+    let refusal = world.ask(CommandKind::PutShop(stale)).expect_err("another version");
     assert_eq!((refusal.reason(), refusal.current_version), (Reason::VersionMismatch, 2));
     for (field, id, name) in [
         ("shop.id", "", "x"),
@@ -95,7 +100,7 @@ fn shops_are_made_and_named() {
         ("shop.name", "a", &"가".repeat(241)),
     ] {
         let command = PutShop { id: id.into(), name: name.into(), expected_version: 0 };
-        let refusal = world.ask(Kind::PutShop(command)).expect_err(field);
+        let refusal = world.ask(CommandKind::PutShop(command)).expect_err(field);
         assert_eq!((refusal.reason(), refusal.field.as_str()), (Reason::Invalid, field));
     }
     let ids = |after| shop::list(&world.store, SHOP, after, 9).expect("read").into_iter().map(|shop| shop.id);
@@ -238,7 +243,7 @@ fn wrong_secrets_are_counted_too() {
             request_id: Bytes::new(),
         };
         assert_eq!(
-            world.ask(Kind::CountTerminalAttempt(command)).expect_err("nobody").reason(),
+            world.ask(CommandKind::CountTerminalAttempt(command)).expect_err("nobody").reason(),
             Reason::TerminalNotAuthenticated
         );
     }
@@ -278,7 +283,7 @@ fn an_operator_lets_it_try_again() {
     world.pass(MINUTE);
     assert!(world.alerts().is_empty(), "who unlocks it knows");
     let nobody = UnlockTerminal { shop: "jongno".into(), terminal: "till-9".into() };
-    assert_eq!(world.ask(Kind::UnlockTerminal(nobody)).expect_err("nobody").field, "terminal");
+    assert_eq!(world.ask(CommandKind::UnlockTerminal(nobody)).expect_err("nobody").field, "terminal");
 }
 
 #[test]
@@ -299,16 +304,16 @@ fn a_code_of_digits_is_not_taken_without_a_terminal() {
     let digits = Product { code_form: CodeForm::Digits.into(), ..coffee() };
     let command = domain::gift::Reserve { product: Some(digits), ..world.reserve("g1") };
     let send_at = command.send_at;
-    world.ask(Kind::Reserve(command)).expect("reserved");
+    world.ask(CommandKind::Reserve(command)).expect("reserved");
     world.provider(domain::triggers::Purpose::ConfirmPayment, domain::payment::Outcome::Captured, PRICE);
     world.pass_to(send_at);
     let work = world.work(domain::triggers::Purpose::Send);
     let turn = world.begin("g1", 1);
     world.done(&work, Some(sent("g1", 1, turn.channel)));
     let (link, code) = (world.link("g1"), world.code("g1"));
-    world.ask(Kind::Accept(Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
+    world.ask(CommandKind::Accept(Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
     let redeem = |terminal: &str| {
-        Kind::Redeem(Redeem {
+        CommandKind::Redeem(Redeem {
             code_hash: code.clone(),
             request_id: request(1),
             shop: "s".into(),

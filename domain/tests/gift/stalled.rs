@@ -3,7 +3,7 @@
 use domain::gift::State;
 use domain::payment::{self, Outcome};
 use domain::triggers::Purpose;
-use domain::{Kind, Reason};
+use domain::{CommandKind, Reason};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::world::*;
@@ -17,7 +17,7 @@ fn a_payment_that_no_executor_works_on_can_be_resolved_after_a_day() {
             world.provider(Purpose::ConfirmPayment, Outcome::Unknown, 0);
         }
         world.pass(DAY);
-        let not_captured = Kind::ResolvePayment(resolve("g1", false, 0));
+        let not_captured = CommandKind::ResolvePayment(resolve("g1", false, 0));
         assert_eq!(world.ask(not_captured.clone()).expect_err("as released").reason(), Reason::WrongState);
         world.level = FEATURE_LEVEL;
         world.ask(not_captured).expect("resolved");

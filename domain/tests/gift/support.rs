@@ -8,7 +8,7 @@ use domain::gift::{
 use domain::notification::{Channel, Notice, NotificationKind};
 use domain::payment::{Outcome, RefundOutcome};
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, CommandOutcome, Detail, Kind, Reason, Refusal, keys, stored};
+use domain::{BusinessCommand, CommandKind, CommandOutcome, Detail, Reason, Refusal, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
@@ -18,8 +18,8 @@ use crate::world::*;
 
 const WON: i64 = PRICE as i64;
 
-pub fn kind(command: &SupportCommand) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(command))
+pub fn kind(command: &SupportCommand) -> CommandKind {
+    CommandKind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(command))
 }
 
 pub fn resend(number: u8) -> SupportCommand {
@@ -34,7 +34,7 @@ pub fn refund(number: u8) -> SupportCommand {
 const RIGHT: &str = "+821055556666";
 
 fn correct(world: &mut World, number: u8, phone: &str) -> SupportCommand {
-    let to = PhoneCorrection { phone: phone.into(), secrets: Some(world.draw()), checksum: phone.len() as u32 };
+    let to = PhoneCorrection { phone: phone.into(), secrets: Some(world.draw()), phone_checksum: phone.len() as u32 };
     SupportCommand { kind: Some(SupportAction::CorrectPhone(to)), ..resend(number) }
 }
 
@@ -47,7 +47,7 @@ fn ask(world: &mut World, command: SupportCommand) -> Result<CommandOutcome<Gift
 /// Returns a partition in which `g1` was sent to this recipient, and no notification waits.
 fn sent_to(recipient: Party) -> World {
     let mut world = World::default();
-    world.ask(Kind::Reserve(Reserve { recipient: Some(recipient), ..world.reserve("g1") })).expect("reserved");
+    world.ask(CommandKind::Reserve(Reserve { recipient: Some(recipient), ..world.reserve("g1") })).expect("reserved");
     world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     let (work, turn) = (world.wait_for(Purpose::Send), world.begin("g1", 1));
     world.done(&work, Some(sent("g1", 1, turn.channel)));
@@ -61,7 +61,7 @@ fn the_same_link_goes_to_the_current_holder_once_per_request() {
     let to = Party { phone: "+821055556666".into(), push_token: "p-2".into(), ..friend() };
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     let transfer = Transfer { link_hash: link, to: Some(to.clone()), secrets: draw.clone(), ..Transfer::default() };
-    world.ask(Kind::Transfer(transfer)).expect("transferred");
+    world.ask(CommandKind::Transfer(transfer)).expect("transferred");
     world.told();
     let [first, again] = [(); 2].map(|()| ask(&mut world, resend(1)).expect("resent"));
     assert_eq!((first.replayed, again.replayed, again.log_index), (false, true, first.log_index));
@@ -145,9 +145,14 @@ fn a_refund_voids_the_link_and_the_code_and_returns_the_money_once() {
 
         let (link, code, draw) = (world.link("g1"), world.code("g1"), Some(world.draw()));
         for void in [
-            Kind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() }),
-            Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }),
-            Kind::Redeem(Redeem { code_hash: code, ..Redeem::default() }),
+            CommandKind::Accept(Accept { link_hash: link.clone(), request_id: Bytes::new() }),
+            CommandKind::Transfer(Transfer {
+                link_hash: link,
+                to: Some(friend()),
+                secrets: draw,
+                ..Transfer::default()
+            }),
+            CommandKind::Redeem(Redeem { code_hash: code, ..Redeem::default() }),
         ] {
             let refusal = world.ask(void).expect_err("void");
             assert_eq!((refusal.reason(), refusal.state()), (Reason::WrongState, State::Cancelled));
@@ -177,7 +182,7 @@ fn the_log_decides_between_a_refund_and_a_redemption() {
     for (refund_first, expected) in [(true, State::Cancelled), (false, State::Used)] {
         let mut world = World::with_gift(World::accepted);
         let mut commands =
-            [Kind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() }), kind(&refund(1))];
+            [CommandKind::Redeem(Redeem { code_hash: world.code("g1"), ..Redeem::default() }), kind(&refund(1))];
         commands.rotate_left(usize::from(refund_first));
         let answers = world.entry(commands.map(business).into());
         assert!(matches!(answers[..], [Answer::Business(_), Answer::Refused(Refused::Business(_))]), "{answers:?}");
@@ -239,7 +244,12 @@ fn a_refund_is_announced_to_a_recipient_who_may_have_the_link() {
     let never_reached: fn(&mut World) = |world| {
         let (link, draw) = (world.link("g1"), Some(world.draw()));
         world
-            .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+            .ask(CommandKind::Transfer(Transfer {
+                link_hash: link,
+                to: Some(friend()),
+                secrets: draw,
+                ..Transfer::default()
+            }))
             .expect("applied");
         world.failed(&world.notify());
         world.told();
@@ -273,7 +283,7 @@ fn a_correction_voids_the_strangers_link_and_sends_a_new_one_once() {
     assert_eq!(gift::get_by_link_hash(&world.store, SHOP, &link), Ok(None));
     assert_eq!(gift::get_by_code_hash(&world.store, SHOP, &code), Ok(None));
 
-    world.ask(Kind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
+    world.ask(CommandKind::Accept(Accept { link_hash: world.link("g1"), request_id: Bytes::new() })).expect("accepted");
     let late = correct(&mut world, 2, "+12125550100");
     assert_eq!(ask(&mut world, late).expect_err("accepted").reason_name, "WRONG_STATE");
     assert_eq!(world.gift("g1").expires_at, expires_at);
@@ -298,7 +308,12 @@ fn an_accepted_gift_that_was_transferred_to_an_unreachable_number_is_corrected()
     world.told();
     let (link, draw) = (world.link("g1"), Some(world.draw()));
     world
-        .ask(Kind::Transfer(Transfer { link_hash: link, to: Some(friend()), secrets: draw, ..Transfer::default() }))
+        .ask(CommandKind::Transfer(Transfer {
+            link_hash: link,
+            to: Some(friend()),
+            secrets: draw,
+            ..Transfer::default()
+        }))
         .expect("applied");
     let command = correct(&mut world, 1, RIGHT);
     assert_eq!(ask(&mut world, command.clone()).expect_err("the holder may see the code").reason_name, "WRONG_STATE");
@@ -339,12 +354,15 @@ fn the_commands_need_feature_level_3() {
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/support"));
     let command = |command| BusinessCommand::wrap::<GiftSupportBusiness>(&command).encode_to_vec();
-    golden.bytes("resend", &command(resend(7)));
-    golden.bytes("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
-    golden.bytes("correct", &command(correct(&mut World::default(), 7, RIGHT)));
-    golden.bytes("arrived", &stored::encode(&Gift { has_link_arrived: true, ..Gift::default() }));
-    golden.bytes("withdrawn", &Notice { withdrawn: true, ..Notice::default() }.encode_to_vec());
-    golden.bytes("resent", &stored::encode(&Gift { resent_at: vec![1, 2], ..Gift::default() }));
-    golden.bytes("phone-key", &keys::gift_of_phone(SHOP, "+821012345678", "g1"));
-    golden.done();
+    golden.assert_matches_and_read("resend", &command(resend(7)));
+    golden.assert_matches_and_read("refund", &command(SupportCommand { expected_version: 5, ..refund(7) }));
+    golden.assert_matches_and_read("correct", &command(correct(&mut World::default(), 7, RIGHT)));
+    golden.assert_matches_and_read("arrived", &stored::encode(&Gift { has_link_arrived: true, ..Gift::default() }));
+    golden.assert_matches_and_read("withdrawn", &Notice { withdrawn: true, ..Notice::default() }.encode_to_vec());
+    golden.assert_matches_and_read(
+        "resent",
+        &stored::encode(&Gift { recent_resend_times: vec![1, 2], ..Gift::default() }),
+    );
+    golden.assert_matches_and_read("phone-key", &keys::gift_phone_index(SHOP, "+821012345678", "g1"));
+    golden.assert_all_files_used();
 }

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use domain::gift::{self, Edit, IndexBackfill};
-use domain::{BusinessCommand, Kind, keys, stored};
+use domain::gift::{self, Edit, IndexBackfillBusiness};
+use domain::{BusinessCommand, CommandKind, keys, stored};
 use golden::Golden;
 use prost::Message;
 use scheduler::store::Read;
@@ -16,15 +16,15 @@ const MIDNIGHT: u64 = START + 31 * HOUR;
 
 pub fn backfill(world: &mut World) -> bool {
     world
-        .ask(Kind::Business(BusinessCommand::wrap::<IndexBackfill>(&())))
+        .ask(CommandKind::Business(BusinessCommand::wrap::<IndexBackfillBusiness>(&())))
         .expect("applied")
-        .decode_business_answer::<IndexBackfill>()
+        .decode_business_answer::<IndexBackfillBusiness>()
         .expect("an answer")
         .answer
 }
 
 fn reserve_all(world: &mut World, gifts: impl IntoIterator<Item = (String, u64)>) {
-    world.entry(gifts.into_iter().map(|(id, at)| business(Kind::Reserve(reserve(&id, at)))).collect());
+    world.entry(gifts.into_iter().map(|(id, at)| business(CommandKind::Reserve(reserve(&id, at)))).collect());
 }
 
 fn page_through(world: &World, period: Range<u64>, max: usize) -> (Vec<String>, usize) {
@@ -88,7 +88,7 @@ fn a_gift_follows_its_edit_to_another_day() {
     let before = world.paid("g1");
     assert!(backfill(&mut world));
     let send_at = before + 5 * DAY;
-    world.ask(Kind::Edit(Edit { gift_id: "g1".into(), send_at, ..Edit::default() })).expect("edited");
+    world.ask(CommandKind::Edit(Edit { gift_id: "g1".into(), send_at, ..Edit::default() })).expect("edited");
     assert_eq!(page_through(&world, before..before + 1, 5), (vec![], 0));
     assert_eq!(page_through(&world, send_at..send_at + 1, 5), (vec!["g1".to_owned()], 1));
 }
@@ -100,13 +100,13 @@ fn stored_bytes_are_unchanged() {
     let mut progress = Vec::new();
     for _ in 0..2 {
         backfill(&mut world);
-        progress.extend(world.store.get(&[keys::GIFT_BACKFILL]).expect("read").expect("a row"));
+        progress.extend(world.store.get(&[keys::GIFT_BACKFILL_PROGRESS]).expect("read").expect("a row"));
     }
-    let key = keys::gift_of_day(SHOP, 20_835, "g000");
+    let key = keys::gift_day_index(SHOP, 20_835, "g000");
     assert_eq!(stored::read(&world.store, "gift index", &key), Ok(Some(MIDNIGHT)));
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/time-index"));
-    golden.bytes("command", &BusinessCommand::wrap::<IndexBackfill>(&()).encode_to_vec());
-    golden.bytes("key", &key);
-    golden.bytes("progress", &progress);
-    golden.done();
+    golden.assert_matches_and_read("command", &BusinessCommand::wrap::<IndexBackfillBusiness>(&()).encode_to_vec());
+    golden.assert_matches_and_read("key", &key);
+    golden.assert_matches_and_read("progress", &progress);
+    golden.assert_all_files_used();
 }

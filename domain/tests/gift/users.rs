@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 use domain::gift::{Gift, Redeem};
-use domain::users::{self, Answer, Block, Command, Erasure, Kind, LogIn, PasswordHash, Session, SignUp, User, Users};
+use domain::users::{
+    self, Answer, Block, Command, CommandKind, Erasure, LogIn, PasswordHash, Session, SignUp, User, UserBusiness,
+};
 use domain::{BusinessCommand, Refusal, audit, keys, stored};
 use golden::Golden;
 use prost::Message;
@@ -10,25 +12,29 @@ use scheduler::time::Timestamp;
 
 use crate::world::*;
 
-fn ask(world: &mut World, kind: Kind) -> Result<Answer, Refusal> {
-    let command = BusinessCommand::wrap::<Users>(&Command { user: sender().id, kind: Some(kind) });
-    Ok(world.ask(domain::Kind::Business(command))?.decode_business_answer::<Users>().expect("an answer").answer)
+fn ask(world: &mut World, kind: CommandKind) -> Result<Answer, Refusal> {
+    let command = BusinessCommand::wrap::<UserBusiness>(&Command { user: sender().id, kind: Some(kind) });
+    Ok(world
+        .ask(domain::CommandKind::Business(command))?
+        .decode_business_answer::<UserBusiness>()
+        .expect("an answer")
+        .answer)
 }
 
 fn session(number: u8) -> Session {
-    Session { token_hash: vec![number].into(), epoch: 1, expires_at: 2 }
+    Session { token_hash: vec![number].into(), cluster_epoch: 1, expires_at: 2 }
 }
 
 fn password(salt: &'static str) -> PasswordHash {
     PasswordHash { salt: salt.into(), hash: "hash".into(), memory_kib: 3, passes: 4 }
 }
 
-fn sign_up() -> Kind {
-    Kind::SignUp(SignUp { login_hash: "login".into(), password: Some(password("old")), session: session(0) })
+fn sign_up() -> CommandKind {
+    CommandKind::SignUp(SignUp { login_hash: "login".into(), password: Some(password("old")), session: session(0) })
 }
 
-fn log_in(number: u8) -> Kind {
-    Kind::LogIn(LogIn { session: session(number), verified_password: Some(password("old")) })
+fn log_in(number: u8) -> CommandKind {
+    CommandKind::LogIn(LogIn { session: session(number), verified_password: Some(password("old")) })
 }
 
 #[test]
@@ -51,7 +57,7 @@ fn sessions_end_by_number_by_age_and_with_the_epoch() {
 fn a_password_that_changes_while_it_is_compared_opens_no_session() {
     let mut world = World::default();
     ask(&mut world, sign_up()).expect("signed up");
-    ask(&mut world, Kind::SetPassword(password("new"))).expect("set");
+    ask(&mut world, CommandKind::SetPassword(password("new"))).expect("set");
     assert_eq!(ask(&mut world, log_in(1)).expect_err("refused").reason_name, "UNAUTHENTICATED");
 }
 
@@ -60,10 +66,10 @@ fn an_erasure_makes_two_passes() {
     let mut world = World::default();
     let due = |world: &World| users::oldest_due_erasure(&world.store, Timestamp::from_millis(world.now)).expect("read");
     ask(&mut world, sign_up()).expect("signed up");
-    ask(&mut world, Kind::Erase(())).expect("erased");
+    ask(&mut world, CommandKind::Erase(())).expect("erased");
     for _ in 0..2 {
         let erasure = due(&world).expect("a pass");
-        ask(&mut world, Kind::FinishErasurePass(erasure.due)).expect("ended");
+        ask(&mut world, CommandKind::FinishErasurePass(erasure.due)).expect("ended");
         assert_eq!(due(&world), None);
         world.pass(DAY);
     }
@@ -75,8 +81,8 @@ fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
     let mut world = World::default();
     world.accepted("held");
     world.paid("waiting");
-    let next = ask(&mut world, Kind::EraseGifts(0)).expect("erased").erase_gifts_cursor;
-    assert_eq!(ask(&mut world, Kind::EraseGifts(next)).expect("erased").erase_gifts_cursor, 0);
+    let next = ask(&mut world, CommandKind::EraseFromSentGifts(0)).expect("erased").erase_gifts_cursor;
+    assert_eq!(ask(&mut world, CommandKind::EraseFromSentGifts(next)).expect("erased").erase_gifts_cursor, 0);
     let known = |gift: Gift| {
         [
             gift.sender().name == sender().name,
@@ -87,9 +93,9 @@ fn gifts_of_an_erased_user_stay_usable_and_are_overwritten_when_they_end() {
     assert_eq!((known(world.gift("held")), known(world.gift("waiting"))), ([false, false, true], [true; 3]));
     let redeem =
         Redeem { code_hash: world.code("held"), request_id: request(9), shop: "s".into(), ..Redeem::default() };
-    world.ask(domain::Kind::Redeem(redeem)).expect("used");
+    world.ask(domain::CommandKind::Redeem(redeem)).expect("used");
     world
-        .ask(domain::Kind::Cancel(domain::gift::Cancel { gift_id: "waiting".into(), ..Default::default() }))
+        .ask(domain::CommandKind::Cancel(domain::gift::Cancel { gift_id: "waiting".into(), ..Default::default() }))
         .expect("cancelled");
     world.refund("waiting", domain::payment::RefundOutcome::Done);
     for id in ["held", "waiting"] {
@@ -110,15 +116,15 @@ fn stored_bytes_are_unchanged() {
     let commands = [
         sign_up(),
         log_in(1),
-        Kind::LogOut(Bytes::from("hash")),
-        Kind::SetPassword(password("new")),
-        Kind::Block(Block { blocked: true, reason: "fraud".into() }),
-        Kind::Erase(()),
-        Kind::EraseGifts(5),
-        Kind::FinishErasurePass(6),
+        CommandKind::LogOut(Bytes::from("hash")),
+        CommandKind::SetPassword(password("new")),
+        CommandKind::Block(Block { blocked: true, reason: "fraud".into() }),
+        CommandKind::Erase(()),
+        CommandKind::EraseFromSentGifts(5),
+        CommandKind::FinishErasurePass(6),
     ];
     let commands = commands.map(|kind| {
-        BusinessCommand::wrap::<Users>(&Command { user: "u_1".into(), kind: Some(kind) })
+        BusinessCommand::wrap::<UserBusiness>(&Command { user: "u_1".into(), kind: Some(kind) })
             .encode_length_delimited_to_vec()
     });
     let user = User {
@@ -156,10 +162,11 @@ fn stored_bytes_are_unchanged() {
         ("audit-entry", stored::encode(&entry)),
         (
             "audit-command",
-            BusinessCommand::wrap::<audit::Audit>(&audit::WriteEntry { entry, retention_ms: 4 }).encode_to_vec(),
+            BusinessCommand::wrap::<audit::AuditBusiness>(&audit::WriteEntry { entry, retention_ms: 4 })
+                .encode_to_vec(),
         ),
     ] {
-        golden.bytes(name, &bytes);
+        golden.assert_matches_and_read(name, &bytes);
     }
-    golden.done();
+    golden.assert_all_files_used();
 }

@@ -1,7 +1,9 @@
 //! One partition in virtual time. The tests play the executors, the providers, the shops and the node.
 
 use bytes::Bytes;
-use domain::gift::{self, BeginSend, Gift, GiftSecrets, Party, ReportSent, Reserve, Secret, SendTurn, SendWork, State};
+use domain::gift::{
+    self, BeginSend, Gift, GiftSecrets, HashedAndEncryptedSecret, Party, ReportSent, Reserve, SendTurn, SendWork, State,
+};
 use domain::ledger::{Report, report};
 use domain::notification::{Notice, NotificationKind};
 use domain::payment::{
@@ -10,15 +12,15 @@ use domain::payment::{
 };
 use domain::product::Product;
 use domain::triggers::{self, Purpose};
-use domain::{Command, Domains, Kind, Refusal, Reply};
+use domain::{Command, CommandKind, Domains, Refusal, Reply};
 use prost::Message;
-use scheduler::command::{Command as Stored, Kind as Asked};
+use scheduler::command::{Command as Stored, CommandKind as Asked};
 use scheduler::command::{Complete, Entry, Fail, Retry};
-use scheduler::machine::{Applied, FEATURE_LEVEL, Halt, Machine};
+use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Halt, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::read::{self, ListQuery, TriggerView};
-use scheduler::reply::{Outcome as Ended, Reply as Answer};
+use scheduler::reply::{Reply as Answer, TriggerStatus as Ended};
 use scheduler::time::Timestamp;
 
 pub use crate::common::{SHOP, Work, business, encoded};
@@ -93,7 +95,7 @@ impl World {
     }
 
     /// Applies the next entry, or returns why the replica halts.
-    pub fn try_entry(&mut self, commands: Vec<Asked>) -> Result<Applied, Halt> {
+    pub fn try_entry(&mut self, commands: Vec<Asked>) -> Result<ApplyOutput, Halt> {
         let commands = commands.into_iter().map(|kind| Stored { kind: Some(kind) }).collect();
         let entry = Bytes::from(Entry { time: self.now, commands, feature_level: self.level }.encode_to_vec());
         let index = self.machine.applied_index() + 1;
@@ -125,7 +127,7 @@ impl World {
     }
 
     /// Applies a command in an entry of its own.
-    pub fn ask(&mut self, kind: Kind) -> Result<Reply, Refusal> {
+    pub fn ask(&mut self, kind: CommandKind) -> Result<Reply, Refusal> {
         decoded(self.entry(vec![business(kind)]).remove(0))
     }
 
@@ -212,7 +214,7 @@ impl World {
     }
 
     /// Completes a trigger with an optional result.
-    pub fn done(&mut self, work: &Work, what: Option<Kind>) -> Answer {
+    pub fn done(&mut self, work: &Work, what: Option<CommandKind>) -> Answer {
         let business = what.map(encoded).unwrap_or_default();
         self.entry(vec![Asked::Complete(Complete {
             delivery: work.report(),
@@ -238,8 +240,8 @@ impl World {
         loop {
             let work = self.wait_for(purpose);
             match self.died(&work) {
-                Answer::Decided(receipt) if receipt.outcome == Ended::DeadLettered => return,
-                Answer::Decided(_) => {}
+                Answer::OutcomeDecided(receipt) if receipt.outcome == Ended::DeadLettered => return,
+                Answer::OutcomeDecided(_) => {}
                 other => panic!("answered {other:?}"),
             }
         }
@@ -288,7 +290,7 @@ impl World {
     pub fn reserved(&mut self, id: &str) -> u64 {
         let command = self.reserve(id);
         let send_at = command.send_at;
-        self.ask(Kind::Reserve(command)).expect("reserved");
+        self.ask(CommandKind::Reserve(command)).expect("reserved");
         send_at
     }
 
@@ -314,7 +316,7 @@ impl World {
     /// Asks for a turn, as an executor does.
     pub fn begin(&mut self, id: &str, round: u32) -> SendTurn {
         let command = self.begin_send(id, round);
-        self.ask(Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
+        self.ask(CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn")
     }
 
     pub fn begin_send(&mut self, id: &str, round: u32) -> BeginSend {
@@ -346,7 +348,7 @@ impl World {
     pub fn accepted(&mut self, id: &str) {
         self.sent(id);
         let link = self.link(id);
-        self.ask(Kind::Accept(gift::Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
+        self.ask(CommandKind::Accept(gift::Accept { link_hash: link, request_id: Bytes::new() })).expect("accepted");
     }
 
     /// Completes the refund's trigger with a result from the provider.
@@ -373,8 +375,8 @@ pub fn fail(work: &Work) -> Asked {
     Asked::Fail(Fail { delivery: work.report(), error: "it cannot be done".into() })
 }
 
-pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
-    Kind::SettlePayment(SettlePayment {
+pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> CommandKind {
+    CommandKind::SettlePayment(SettlePayment {
         payment: id.into(),
         outcome: outcome.into(),
         captured_won,
@@ -385,11 +387,11 @@ pub fn settle(id: &str, outcome: Outcome, captured_won: u64) -> Kind {
 }
 
 /// Returns the result of a notification: sent, or else obsolete.
-pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
+pub fn told(work: &Work, channel: i32, told: bool) -> CommandKind {
     let named = triggers::parse_id(&work.id).expect("a trigger of a gift");
     let provider_id = if told { "m-1".into() } else { String::new() };
     let (gift, number) = (named.subject, named.number);
-    Kind::ReportNotification(domain::notification::NotificationReport {
+    CommandKind::ReportNotification(domain::notification::NotificationReport {
         gift,
         trigger_number: number,
         channel,
@@ -398,8 +400,8 @@ pub fn told(work: &Work, channel: i32, told: bool) -> Kind {
     })
 }
 
-pub fn settle_refund(id: &str, outcome: RefundOutcome) -> Kind {
-    Kind::SettleRefund(SettleRefund {
+pub fn settle_refund(id: &str, outcome: RefundOutcome) -> CommandKind {
+    CommandKind::SettleRefund(SettleRefund {
         payment: id.into(),
         outcome: outcome.into(),
         error: "said the provider".into(),
@@ -433,17 +435,17 @@ pub fn retry_refund(id: &str) -> RetryRefund {
 }
 
 /// Returns a report of sending without a message id, so that no delivery check follows.
-pub fn sent(id: &str, round: u32, channel: i32) -> Kind {
-    Kind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: String::new() })
+pub fn sent(id: &str, round: u32, channel: i32) -> CommandKind {
+    CommandKind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: String::new() })
 }
 
 /// Returns a report of sending with a message id, whose delivery can be checked.
-pub fn taken(id: &str, round: u32, channel: i32) -> Kind {
-    Kind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: "m-1".into() })
+pub fn taken(id: &str, round: u32, channel: i32) -> CommandKind {
+    CommandKind::Sent(ReportSent { gift: id.into(), round, channel, provider_id: "m-1".into() })
 }
 
 pub fn draw(number: u64) -> GiftSecrets {
-    let secret = |kind: u8| Secret {
+    let secret = |kind: u8| HashedAndEncryptedSecret {
         hash: [vec![kind; 24], number.to_be_bytes().to_vec()].concat().into(),
         ciphertext: vec![kind; 48].into(),
     };

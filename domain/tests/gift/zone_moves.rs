@@ -1,9 +1,9 @@
 //! Gifts that follow their local time after an update of the zone data.
 
-use domain::gift::{self, Reserve, TimeZoneMove, TimeZoneMoves};
+use domain::gift::{self, Reserve, TimeZoneMove, TimeZoneMoveBusiness};
 use domain::payment::Outcome;
 use domain::triggers::Purpose;
-use domain::{BusinessCommand, Kind};
+use domain::{BusinessCommand, CommandKind};
 use prost::Message;
 use scheduler::command::LocalTime;
 
@@ -16,16 +16,16 @@ fn local(zone: &str, tzdb: &str) -> Option<LocalTime> {
 }
 
 fn reserved(world: &mut World, id: &str) {
-    world.ask(Kind::Reserve(Reserve { send_at_local: local("z", "old"), ..reserve(id, AT) })).expect("reserved");
+    world.ask(CommandKind::Reserve(Reserve { send_at_local: local("z", "old"), ..reserve(id, AT) })).expect("reserved");
 }
 
 fn moves(world: &mut World, from: u64, to: u64, zone: &str) -> bool {
     let command =
         TimeZoneMove { gift_id: "g1".into(), old_send_at: from, new_send_at: to, send_at_local: local(zone, "new") };
     world
-        .ask(Kind::Business(BusinessCommand::wrap::<TimeZoneMoves>(&command)))
+        .ask(CommandKind::Business(BusinessCommand::wrap::<TimeZoneMoveBusiness>(&command)))
         .expect("answered")
-        .decode_business_answer::<TimeZoneMoves>()
+        .decode_business_answer::<TimeZoneMoveBusiness>()
         .expect("read")
         .answer
 }
@@ -53,7 +53,7 @@ fn pages_find_every_waiting_gift_and_trigger_once() {
     world.sent("g0");
     for id in ["g1", "g2", "g3"] {
         let command = Reserve { send_at_local: local("z", "old"), ..world.reserve(id) };
-        world.ask(Kind::Reserve(command)).expect("reserved");
+        world.ask(CommandKind::Reserve(command)).expect("reserved");
         world.provider(Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     }
     let (mut gifts, mut from) = gift::scan_local_time_gifts(&world.store, None, 1).unwrap();
@@ -75,7 +75,7 @@ fn pages_find_every_waiting_gift_and_trigger_once() {
 
 #[test]
 fn stored_bytes_keep_their_meaning() {
-    let own = BusinessCommand::wrap::<TimeZoneMoves>(&TimeZoneMove {
+    let own = BusinessCommand::wrap::<TimeZoneMoveBusiness>(&TimeZoneMove {
         gift_id: "g".into(),
         old_send_at: 1,
         new_send_at: 2,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::Refusal;
 use domain::payment::RefundOutcome;
-use domain::sale::{self, CancelOrder, CancelTerms, ExtendVoucher, Item, Kind, OrderState, RefundOrder};
+use domain::sale::{self, CancelOrder, CancelTerms, CommandKind, ExtendVoucher, Item, OrderState, RefundOrder};
 use scheduler::time::Timestamp;
 
 use crate::paid::product;
@@ -13,14 +13,19 @@ use crate::world::*;
 /// Returns the order's total refund.
 pub fn refund(world: &mut World, won: u64, request: u8) -> Result<u64, Refusal> {
     let request = Bytes::from(vec![request; 16]);
-    let command = RefundOrder { sale: "spring".into(), order: "order-1".into(), won, voucher: 0, request_id: request };
-    Ok(placed(&world.ask(Kind::RefundOrder(command))?).refund_won)
+    let command =
+        RefundOrder { sale: "spring".into(), order: "order-1".into(), won, voucher_number: 0, request_id: request };
+    Ok(placed(&world.ask(CommandKind::RefundOrder(command))?).refund_won)
 }
 
 fn extend(world: &mut World, until: u64) -> Result<bool, Refusal> {
-    let command =
-        ExtendVoucher { sale: "spring".into(), order: "order-1".into(), vouchers: Vec::new(), valid_until: until };
-    Ok(world.ask(Kind::ExtendVoucher(command))?.replayed)
+    let command = ExtendVoucher {
+        sale: "spring".into(),
+        order: "order-1".into(),
+        voucher_numbers: Vec::new(),
+        valid_until: until,
+    };
+    Ok(world.ask(CommandKind::ExtendVoucher(command))?.replayed)
 }
 
 #[test]

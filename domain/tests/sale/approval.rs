@@ -25,7 +25,7 @@ fn report(world: &mut World, done: WorkResult) {
     let [work] = &world.due(Purpose::ApproveOrder)[..] else { panic!("one approval") };
     let payload: serde_json::Value = serde_json::from_slice(&work.payload).expect("JSON");
     assert_eq!((work.topic.as_str(), &payload["userId"]), ("check", &"kim".into()));
-    let WorkResult::Success { business, .. } = convert_if_order_approval(&work.id, done) else {
+    let WorkResult::Success { business_command: business, .. } = convert_if_order_approval(&work.id, done) else {
         panic!("a decision completes the trigger")
     };
     world.done(work, Command::decode(business).expect("a command").kind);
@@ -43,7 +43,10 @@ fn the_voucher_is_issued_when_the_order_is_approved() {
     assert_eq!(early.reason(), Reason::NotFound);
     approve(&mut world);
     world.until(61);
-    assert_eq!((world.order("order-1").state(), world.sold(), world.counts().held), (OrderState::Completed, 1, 0));
+    assert_eq!(
+        (world.order("order-1").state(), world.sold(), world.counts().held_units),
+        (OrderState::Completed, 1, 0)
+    );
     world.ask(using(&world.order("order-1"), 0)).expect("used");
 }
 
@@ -63,7 +66,7 @@ fn a_timeout_or_a_cancellation_returns_the_stock_and_ends_the_request() {
     late.until(60);
     paid::cancel(&mut cancelled, "order-1").expect("cancelled");
     for (mut world, state) in [(late, OrderState::Failed), (cancelled, OrderState::Cancelled)] {
-        assert_eq!((world.order("order-1").state(), world.counts().held), (state, 0));
+        assert_eq!((world.order("order-1").state(), world.counts().held_units), (state, 0));
         assert!(world.due(Purpose::ApproveOrder).is_empty());
     }
 }

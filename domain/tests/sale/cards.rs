@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::keys;
-use domain::sale::{self, CancelOrder, Kind, OrderState, ReturnVoucher, ShopKey, UseVoucher};
+use domain::sale::{self, CancelOrder, CommandKind, OrderState, ReturnVoucher, ShopApiKey, UseVoucher};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_2};
 
 use crate::paid::{capture, product};
@@ -15,7 +15,7 @@ fn in_full() -> CancelOrder {
 }
 
 fn use_of(world: &World, request: u8) -> UseVoucher {
-    let Kind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
+    let CommandKind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
     UseVoucher { amount_won: 100, ..command }
 }
 
@@ -49,7 +49,7 @@ fn old_uses_stay_known_and_listed() {
     assert_eq!(refused(spend(&mut world, Some(2), 2)), "USE_RETURNED");
     let by_number =
         ReturnVoucher { code_hash: use_of(&world, 0).code_hash, use_number: 69, ..ReturnVoucher::default() };
-    world.ask(Kind::ReturnVoucher(by_number)).expect("returned");
+    world.ask(CommandKind::ReturnVoucher(by_number)).expect("returned");
     let expected: Vec<_> = (1..=100).rev().map(|number| (number, number.into(), matches!(number, 2 | 69))).collect();
     assert_eq!([history(&world, 0, 60), history(&world, 41, 60)].concat(), expected);
     assert_eq!((world.counts().used, world.counts().spent_won), (1, 5_050 - 2 - 69));
@@ -60,7 +60,7 @@ fn old_uses_stay_known_and_listed() {
 
 #[test]
 fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
-    let key = |id: &str, shop: &str| Some(ShopKey { id: id.into(), shop: shop.into() });
+    let key = |id: &str, shop: &str| Some(ShopApiKey { id: id.into(), shop: shop.into() });
     for (used_by, returned_by, may) in [
         ("a", key("a", ""), true),
         ("a", key("b", ""), false),
@@ -71,8 +71,8 @@ fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
     ] {
         let mut world = card(50_000, 90);
         let used = UseVoucher { key_id: used_by.into(), ..use_of(&world, 1) };
-        world.ask(Kind::UseVoucher(used.clone())).expect("used");
-        let repeat = world.ask(Kind::UseVoucher(UseVoucher { shop_key: returned_by.clone(), ..used.clone() }));
+        world.ask(CommandKind::UseVoucher(used.clone())).expect("used");
+        let repeat = world.ask(CommandKind::UseVoucher(UseVoucher { shop_key: returned_by.clone(), ..used.clone() }));
         assert_eq!(repeat.is_ok(), may, "another shop's request id is not a repeat");
         let back = ReturnVoucher {
             code_hash: used.code_hash,
@@ -80,7 +80,7 @@ fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
             shop_key: returned_by,
             use_number: 0,
         };
-        let denied = world.ask(Kind::ReturnVoucher(back)).err().map(|refusal| refusal.reason_name);
+        let denied = world.ask(CommandKind::ReturnVoucher(back)).err().map(|refusal| refusal.reason_name);
         assert_eq!(denied.as_deref(), (!may).then_some("PERMISSION_DENIED"));
     }
 }
@@ -88,9 +88,9 @@ fn a_shop_key_returns_only_the_uses_of_its_key_or_shop() {
 #[test]
 fn the_same_request_id_at_another_shop_is_rejected() {
     let mut world = card(50_000, 90);
-    world.ask(Kind::UseVoucher(use_of(&world, 1))).expect("used");
+    world.ask(CommandKind::UseVoucher(use_of(&world, 1))).expect("used");
     let elsewhere = UseVoucher { shop: "강남점".into(), ..use_of(&world, 1) };
-    assert_eq!(refused(world.ask(Kind::UseVoucher(elsewhere))), "request_id");
+    assert_eq!(refused(world.ask(CommandKind::UseVoucher(elsewhere))), "request_id");
 }
 
 #[test]
@@ -139,10 +139,10 @@ fn uses_from_before_level_three_are_counted_once_they_change() {
     world.now = OPENS;
     world.place(order("order-1", "kim")).expect("placed");
     let used = UseVoucher { amount_won: 0, ..use_of(&world, 1) };
-    world.ask(Kind::UseVoucher(used.clone())).expect("used");
+    world.ask(CommandKind::UseVoucher(used.clone())).expect("used");
     world.level = FEATURE_LEVEL;
     world
-        .ask(Kind::ReturnVoucher(ReturnVoucher { code_hash: used.code_hash, ..ReturnVoucher::default() }))
+        .ask(CommandKind::ReturnVoucher(ReturnVoucher { code_hash: used.code_hash, ..ReturnVoucher::default() }))
         .expect("returned");
     assert_eq!(world.counts().used, 0);
     world.ask(using(&world.order("order-1"), 2)).expect("used");

@@ -19,7 +19,7 @@ fn on(day: u64) -> Item {
 
 /// Returns the refund of an order's first unit at noon of each of these days; 0 if it cannot be cancelled.
 fn refunds<const N: usize>(world: &World, id: &str, days: [u64; N]) -> [u64; N] {
-    let command = CancelOrder { vouchers: vec![1], ..CancelOrder::default() };
+    let command = CancelOrder { voucher_numbers: vec![1], ..CancelOrder::default() };
     days.map(|day| {
         let quote = sale::quote_cancellation(
             &world.order(id),
@@ -201,7 +201,7 @@ fn a_move_at_level_3_is_corrected_while_the_order_still_has_its_first_start() {
     buy(&mut world, "order-2", 1);
     world.put(vec![on(10)]).expect("moved");
     assert_eq!((cancel(&mut world, some(1, 1)), expiry(&world, "order-1")), (Ok(700), march(12, 0, 0)));
-    assert_eq!(world.order("order-1").terms.expect("terms").latest_start, 0, "0.3.0 stores the same bytes");
+    assert_eq!(world.order("order-1").refund_terms.expect("terms").latest_show_start, 0, "0.3.0 stores the same bytes");
     assert_eq!(refunds(&world, "order-2", [5]), [700]);
     world.level = FEATURE_LEVEL;
     assert_eq!(refunds(&world, "order-2", [5, 30, 31]), [1_000, 700, 0]);

@@ -1,14 +1,16 @@
 //! Debounced calls, in the same partition as the tests of sales. Times are counted from `OPENS`.
 
 use bytes::Bytes;
-use domain::debounce::{self, Command, DebounceCall, DebounceRow, Debounces, Kind, RememberedCall, Round};
+use domain::debounce::{
+    self, Command, CommandKind, DebounceBusiness, DebounceCall, DebounceRow, RememberedCall, Round,
+};
 use domain::{BusinessCommand, CommandOutcome, keys, stored, triggers};
 use golden::Golden;
 use prost::Message;
-use scheduler::command::{Cancel, DeliveryRef, Fail, Kind as Proposed, Pause, Schedule, SetNamespace};
+use scheduler::command::{Cancel, CommandKind as Proposed, DeliveryRef, Fail, Pause, Schedule, SetNamespace};
 use scheduler::read;
 use scheduler::record::StoredReceipt;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 
 use crate::world::{OPENS, SHOP, World};
 
@@ -16,12 +18,19 @@ use crate::world::{OPENS, SHOP, World};
 fn command(payload: &str, request: Bytes) -> BusinessCommand {
     let trigger = Schedule { topic: "index".into(), payload: payload.to_owned().into(), ..Schedule::default() };
     let call = DebounceCall { trigger, quiet_ms: 10_000, max_wait_ms: 60_000, request_id: request };
-    BusinessCommand::wrap::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::Call(Box::new(call))) })
+    BusinessCommand::wrap::<DebounceBusiness>(&Command {
+        id: "doc-42".into(),
+        kind: Some(CommandKind::Call(Box::new(call))),
+    })
 }
 
 fn ask(world: &mut World, at_ms: u64, own: BusinessCommand) -> CommandOutcome<Round> {
     world.now = OPENS + at_ms;
-    world.command(domain::Kind::Business(own)).expect("taken").decode_business_answer::<Debounces>().expect("an answer")
+    world
+        .command(domain::CommandKind::Business(own))
+        .expect("taken")
+        .decode_business_answer::<DebounceBusiness>()
+        .expect("an answer")
 }
 
 fn call(world: &mut World, at_ms: u64, payload: &str) -> Round {
@@ -67,12 +76,12 @@ fn run_all(world: &mut World, at_ms: u64) -> Vec<Bytes> {
 }
 
 /// Runs only the timers that are due at this time, and returns the states of these rounds.
-fn states(world: &mut World, at_ms: u64, rounds: [&Round; 2]) -> [Outcome; 2] {
+fn states(world: &mut World, at_ms: u64, rounds: [&Round; 2]) -> [TriggerStatus; 2] {
     world.now = OPENS + at_ms;
     for work in world.all_due().into_iter().filter(|work| work.topic == triggers::INTERNAL_TOPIC) {
         world.done(&work, domain::Command::decode(work.payload.clone()).expect("a command").kind);
     }
-    let get = |round: &Round| read::get(&world.store, SHOP, &debounce::trigger_id("doc-42", round.number));
+    let get = |round: &Round| read::get_trigger(&world.store, SHOP, &debounce::trigger_id("doc-42", round.number));
     rounds.map(|round| get(round).expect("read").expect("the trigger").state)
 }
 
@@ -81,10 +90,10 @@ fn a_round_waits_for_the_previous_one_and_takes_calls_meanwhile() {
     let mut world = World::default();
     let first = call(&mut world, 0, "old");
     // Long after the time for which the row is usually kept, the first round is still running.
-    assert_eq!(states(&mut world, 500_000, [&first, &first])[0], Outcome::Fired);
+    assert_eq!(states(&mut world, 500_000, [&first, &first])[0], TriggerStatus::Fired);
     let second = call(&mut world, 500_000, "newer");
     assert_eq!((second.awaited_round, second.due().as_millis()), (first.number, OPENS + 510_000));
-    assert_eq!(states(&mut world, 900_000, [&first, &second]), [Outcome::Fired, Outcome::Scheduled]);
+    assert_eq!(states(&mut world, 900_000, [&first, &second]), [TriggerStatus::Fired, TriggerStatus::Scheduled]);
     assert_eq!(call(&mut world, 900_000, "newest").number, second.number);
     assert_eq!(run(&mut world, 900_001), ["old"]);
     assert_eq!(run_all(&mut world, 930_001), ["newest"]);
@@ -159,18 +168,21 @@ fn a_round_ends_when_it_is_cancelled_and_at_max_wait_in_a_pause() {
     world.apply(vec![Proposed::Cancel(cancel), Proposed::SetNamespace(pause)]).expect("applied");
     let rounds = [1_000, 30_000, 61_000].map(|at| call(&mut world, at, "b"));
     assert_eq!(rounds.each_ref().map(|round| round.calls), [1, 2, 1]);
-    let held = read::get(&world.store, SHOP, &debounce::trigger_id("doc-42", rounds[0].number)).expect("read");
-    assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((Outcome::Scheduled, OPENS + 40_000)));
+    let held = read::get_trigger(&world.store, SHOP, &debounce::trigger_id("doc-42", rounds[0].number)).expect("read");
+    assert_eq!(held.map(|view| (view.state, view.due.as_millis())), Some((TriggerStatus::Scheduled, OPENS + 40_000)));
 }
 
 #[test]
 fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/debounce"));
     let request = Bytes::from_static(&[7; 16]);
-    golden.bytes("command-call", &command("a", request.clone()).encode_to_vec());
-    let remove = BusinessCommand::wrap::<Debounces>(&Command { id: "doc-42".into(), kind: Some(Kind::TimerFired(())) });
-    golden.bytes("command-remove", &remove.encode_to_vec());
-    golden.bytes("key", &keys::debounce(SHOP, "doc-42"));
+    golden.assert_matches_and_read("command-call", &command("a", request.clone()).encode_to_vec());
+    let remove = BusinessCommand::wrap::<DebounceBusiness>(&Command {
+        id: "doc-42".into(),
+        kind: Some(CommandKind::TimerFired(())),
+    });
+    golden.assert_matches_and_read("command-remove", &remove.encode_to_vec());
+    golden.assert_matches_and_read("key", &keys::debounce(SHOP, "doc-42"));
     let round = Round {
         number: 1,
         deadline: 2,
@@ -179,12 +191,12 @@ fn stored_bytes_are_unchanged() {
         ..Round::default()
     };
     let parked = Round { awaited_round: 6, due_when_unparked: 7, ..round.clone() };
-    golden.bytes("round-parked", &parked.encode_to_vec());
+    golden.assert_matches_and_read("round-parked", &parked.encode_to_vec());
     let row = DebounceRow {
         round: round.clone(),
         timer_due: 5,
         recent_calls: vec![RememberedCall { request_id: request, round }],
     };
     golden.value("row", row, stored::encode, |kept| stored::decode("debounce", &kept).expect("a row"));
-    golden.done();
+    golden.assert_all_files_used();
 }

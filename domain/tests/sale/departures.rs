@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{Kind, LeaverBitmap, LineAction, LineCounters, LineSettings, MoveInLine, PlaceState, Queue};
+use domain::sale::{CommandKind, LeaverBitmap, LineAction, LineCounters, LineSettings, MoveInLine, PlaceState, Queue};
 use domain::{keys, stored};
 use proptest::prelude::*;
 use scheduler::overlay::Overlay;
@@ -27,7 +27,7 @@ fn deserted(count: u64) -> World {
     set(&mut world, Some(terms(1)));
     let mut overlay = Overlay::new(&world.store);
     let line = LineCounters {
-        normal: Queue { last_number: count, leavers: count, ..Queue::default() },
+        normal: Queue { last_number: count, leavers_to_skip: count, ..Queue::default() },
         ..LineCounters::default()
     };
     overlay.put(&keys::line_counters(SHOP, "spring"), stored::encode(&line));
@@ -88,7 +88,7 @@ fn a_user_who_was_passed_or_had_a_turn_joins_at_the_end() {
 #[test]
 fn a_number_is_valid_only_in_its_own_queue() {
     let mut world = opened(1, 3, 1);
-    world.ask(Kind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 4) })).expect("joined");
+    world.ask(CommandKind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 4) })).expect("joined");
     rejoin(&mut world, 4);
     let joined = line_status(&world, 4).place.expect("a place");
     assert_eq!((joined.priority, place(&world, 4).1), (false, 3));
@@ -110,7 +110,7 @@ fn one_command_skips_a_limited_number_of_users_and_the_next_step_continues() {
     let mut world = deserted(65 * BLOCK);
     all(&mut world, LineAction::Join, [1]);
     world.until(0);
-    assert_eq!((line(&world).normal.admitted_up_to, line(&world).open_offer_count()), (64 * BLOCK - 1, 0));
+    assert_eq!((line(&world).normal.last_offered_or_skipped, line(&world).open_offer_count()), (64 * BLOCK - 1, 0));
     world.until(20);
     assert_eq!((place(&world, 1).1, line(&world).open_offer_count(), rows(&world, keys::LINE_LEAVERS)), (0, 1, 0));
 }
@@ -121,7 +121,7 @@ fn the_numbers_are_deleted_with_the_places() {
     all(&mut world, LineAction::Join, [1]);
     world.now = CLOSES + DAY;
     (0..5).for_each(|_| world.run_internal());
-    assert_eq!((line(&world).normal.leavers, rows(&world, keys::LINE_LEAVERS)), (0, 0));
+    assert_eq!((line(&world).normal.leavers_to_skip, rows(&world, keys::LINE_LEAVERS)), (0, 0));
 }
 
 #[test]
@@ -174,7 +174,7 @@ proptest! {
                     continue;
                 }
             };
-            let _ = world.ask(Kind::MoveInLine(MoveInLine { priority: priority && choice == 0, ..command(what, user) }));
+            let _ = world.ask(CommandKind::MoveInLine(MoveInLine { priority: priority && choice == 0, ..command(what, user) }));
             let line = line(&world);
             let places: Vec<_> = (0..8).filter_map(|user| line_status(&world, user).place).collect();
             let (mut waiting, mut offers) = (0, 0);

@@ -1,7 +1,7 @@
 //! The events that report the changes of orders and the uses of their vouchers.
 
 use domain::payment::{Outcome, RefundOutcome};
-use domain::sale::{CancelOrder, DecideOrder, GiftCardTerms, Item, Kind, PlaceOrder};
+use domain::sale::{CancelOrder, CommandKind, DecideOrder, GiftCardTerms, Item, PlaceOrder};
 use domain::triggers::Purpose;
 use golden::Golden;
 use scheduler::read;
@@ -25,7 +25,7 @@ fn gift_card() -> World {
 }
 
 fn labels(world: &World, event: &Work) -> Vec<[String; 2]> {
-    let content = read::get(&world.store, SHOP, &event.id).expect("read").and_then(|view| view.content);
+    let content = read::get_trigger(&world.store, SHOP, &event.id).expect("read").and_then(|view| view.content);
     content.expect("content").labels.into_iter().map(|label| [label.key, label.value]).collect()
 }
 
@@ -53,7 +53,7 @@ fn each_change_of_an_order_has_its_name() {
     let mut world = World::open(with_topic(Item { approval_topic: "check".into(), user_limit: 2, ..product(2) }));
     world.place(PlaceOrder { units: 2, ..order("order-1", "kim") }).expect("placed");
     let approve = DecideOrder { sale: "spring".into(), order: "order-1".into(), approved: true, reason: String::new() };
-    world.ask(Kind::DecideOrder(approve)).expect("approved");
+    world.ask(CommandKind::DecideOrder(approve)).expect("approved");
     capture(&mut world, "order-1");
     refund(&mut world, 1, 1).expect("refunded");
     provider(&mut world, RefundOutcome::Done);
@@ -131,6 +131,6 @@ fn stored_bytes_are_unchanged() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/order-events"));
     let mut world = gift_card();
     spend(&mut world, Some(12_000), 1).expect("spent");
-    golden.bytes("voucher-used", &world.due(Purpose::Notify).pop().expect("an event").payload);
-    golden.done();
+    golden.assert_matches_and_read("voucher-used", &world.due(Purpose::Notify).pop().expect("an event").payload);
+    golden.assert_all_files_used();
 }

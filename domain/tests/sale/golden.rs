@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use domain::payment::PaymentAuthorization;
 use domain::sale::{
-    Answer, CancelOrder, CloseSale, Command, Event, ExpireOrder, Item, ItemCounts, ItemStock, Kind, OpenSale, Order,
-    PayOrder, PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, Sales, Tally, TallyOfItem, UseVoucher, Voucher,
-    VoucherUse,
+    Answer, CancelOrder, CloseSale, Command, CommandKind, Event, ExpireOrder, Item, ItemCounts, ItemWithCounts,
+    OpenSale, Order, PayOrder, PlaceOrder, PutSale, RejectionCount, ReturnVoucher, Sale, SaleBusiness, Tally,
+    TallyOfItem, UseVoucher, Voucher, VoucherUse,
 };
-use domain::secret::Secret;
-use domain::{BusinessCommand, Detail, Kind as Asked, Refusal, Reply, keys};
+use domain::secret::HashedAndEncryptedSecret;
+use domain::{BusinessCommand, CommandKind as Asked, Detail, Refusal, Reply, keys};
 use golden::Golden;
 use prost::Message;
 use scheduler::command::LocalTime;
@@ -22,8 +22,8 @@ fn local() -> Option<LocalTime> {
     Some(LocalTime { date_time, zone, policy: 1, tzdb_version: tzdb })
 }
 
-fn secret() -> Secret {
-    Secret { hash: Bytes::from(vec![1; 16]), ciphertext: Bytes::from(vec![2; 40]) }
+fn secret() -> HashedAndEncryptedSecret {
+    HashedAndEncryptedSecret { hash: Bytes::from(vec![1; 16]), ciphertext: Bytes::from(vec![2; 40]) }
 }
 
 fn sale() -> Sale {
@@ -56,9 +56,9 @@ fn item() -> Item {
 
 fn counts() -> ItemCounts {
     ItemCounts {
-        sold: 1,
-        orders: 2,
-        repeated: 3,
+        sold_units: 1,
+        orders_placed: 2,
+        duplicate_requests: 3,
         refused: vec![RejectionCount { reason: "SOLD_OUT".into(), count: 4 }],
         ..ItemCounts::default()
     }
@@ -110,7 +110,7 @@ fn golden_bytes_survive_a_round_trip() {
         ("unpaid", keys::unpaid_order("shop", "spring", "coupon", Timestamp::from_millis(0x0102_0304), "order-1")),
         ("order-attention", keys::order_needing_review("shop", "spring", "order-1")),
     ] {
-        golden.bytes(&format!("key-{name}"), &today);
+        golden.assert_matches_and_read(&format!("key-{name}"), &today);
     }
     record(&mut golden, "sale", sale());
     record(&mut golden, "item", item());
@@ -118,7 +118,11 @@ fn golden_bytes_survive_a_round_trip() {
     record(&mut golden, "order", order());
     let priced = Item { price_won: 4_500, pay_within: 300_000, topic: "orders".into(), ..item() };
     record(&mut golden, "item-with-price", priced);
-    record(&mut golden, "counts-with-price", ItemCounts { held: 5, pending: 6, failed: 7, cancelled: 8, ..counts() });
+    record(
+        &mut golden,
+        "counts-with-price",
+        ItemCounts { held_units: 5, pending: 6, failed: 7, cancelled: 8, ..counts() },
+    );
     let event = Event { at: 12, state: 2, what: "placed, to be paid".into(), log_index: 3 };
     let paid = Order {
         state: 4,
@@ -144,18 +148,23 @@ fn golden_bytes_survive_a_round_trip() {
         ..Default::default()
     };
     let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count: 4 }];
-    let tally = TallyOfItem { item: "coupon".into(), repeated: 3, refused };
+    let tally = TallyOfItem { item: "coupon".into(), duplicate_requests: 3, refused };
     for (name, kind) in [
         (
             "put",
-            Kind::Put(PutSale { sale: Some(sale()), items: vec![item()], expected_version: 2, create_only: false }),
+            CommandKind::Put(PutSale {
+                sale: Some(sale()),
+                items: vec![item()],
+                expected_version: 2,
+                create_only: false,
+            }),
         ),
-        ("open", Kind::Open(OpenSale { sale: spring.clone(), closes_at: 2, closes_at_local: local() })),
-        ("close", Kind::Close(CloseSale { sale: spring.clone() })),
-        ("place-order", Kind::PlaceOrder(place)),
+        ("open", CommandKind::Open(OpenSale { sale: spring.clone(), closes_at: 2, closes_at_local: local() })),
+        ("close", CommandKind::Close(CloseSale { sale: spring.clone() })),
+        ("place-order", CommandKind::PlaceOrder(place)),
         (
             "pay-order",
-            Kind::PayOrder(PayOrder {
+            CommandKind::PayOrder(PayOrder {
                 sale: spring.clone(),
                 order: "order-1".into(),
                 payment: Some(PaymentAuthorization {
@@ -169,13 +178,20 @@ fn golden_bytes_survive_a_round_trip() {
         ),
         (
             "cancel-order",
-            Kind::CancelOrder(CancelOrder { sale: spring.clone(), order: "order-1".into(), ..Default::default() }),
+            CommandKind::CancelOrder(CancelOrder {
+                sale: spring.clone(),
+                order: "order-1".into(),
+                ..Default::default()
+            }),
         ),
-        ("end-order", Kind::ExpireOrder(ExpireOrder { sale: spring.clone(), order: "order-1".into() })),
-        ("tally", Kind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally], ..Default::default() })),
+        ("end-order", CommandKind::ExpireOrder(ExpireOrder { sale: spring.clone(), order: "order-1".into() })),
+        (
+            "tally",
+            CommandKind::Tally(Tally { sale: spring, term: 5, number: 6, items: vec![tally], ..Default::default() }),
+        ),
         (
             "use-voucher",
-            Kind::UseVoucher(UseVoucher {
+            CommandKind::UseVoucher(UseVoucher {
                 code_hash: code.clone(),
                 request_id: request.clone(),
                 shop: "s".into(),
@@ -184,14 +200,18 @@ fn golden_bytes_survive_a_round_trip() {
         ),
         (
             "return-voucher",
-            Kind::ReturnVoucher(ReturnVoucher { code_hash: code, use_request_id: request, ..Default::default() }),
+            CommandKind::ReturnVoucher(ReturnVoucher {
+                code_hash: code,
+                use_request_id: request,
+                ..Default::default()
+            }),
         ),
     ] {
         // Wrap the command as the log stores it.
-        let own = BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) });
+        let own = BusinessCommand::wrap::<SaleBusiness>(&Command { kind: Some(kind) });
         message(&mut golden, &format!("command-{name}"), domain::Command { kind: Some(Asked::Business(own)) });
     }
-    let items = vec![ItemStock { item: Some(item()), counts: Some(counts()), taken_by_other_price_classes: 0 }];
+    let items = vec![ItemWithCounts { item: Some(item()), counts: Some(counts()), taken_by_other_price_classes: 0 }];
     let answer = Answer {
         sale: Some(sale()),
         items,
@@ -203,13 +223,13 @@ fn golden_bytes_survive_a_round_trip() {
     message(&mut golden, "answer", answer.clone());
     message(&mut golden, "reply", Reply { business_answer: answer.encode_to_vec().into(), ..Reply::default() });
     let details = [Detail::text("free", 0), Detail::timestamp("opensAt", 9)];
-    message(&mut golden, "refusal", Refusal::with_reason("SOLD_OUT", "none is left", details));
+    message(&mut golden, "refusal", Refusal::from_public_reason("SOLD_OUT", "none is left", details));
     tickets(&mut golden);
     money(&mut golden);
     shows_and_history(&mut golden);
     leavers(&mut golden);
     reissues(&mut golden);
-    golden.done();
+    golden.assert_all_files_used();
 }
 
 fn tickets(golden: &mut Golden) {
@@ -217,9 +237,9 @@ fn tickets(golden: &mut Golden) {
         ExpireOffers, GiftCardTerms, Housekeeping, LineCounters, LineSettings, MoveInLine, Place, Queue, RefundStep,
         RefundTerms, Seat, SeatBlock,
     };
-    golden.bytes("key-seat", &keys::seat("shop", "spring", "show", "A-1-2"));
-    golden.bytes("key-line", &keys::line_counters("shop", "spring"));
-    golden.bytes("key-place", &keys::place_in_line("shop", "spring", "kim"));
+    golden.assert_matches_and_read("key-seat", &keys::seat("shop", "spring", "show", "A-1-2"));
+    golden.assert_matches_and_read("key-line", &keys::line_counters("shop", "spring"));
+    golden.assert_matches_and_read("key-place", &keys::place_in_line("shop", "spring", "kim"));
     let line = Some(LineSettings {
         opens_at: 1,
         opens_at_local: local(),
@@ -256,17 +276,17 @@ fn tickets(golden: &mut Golden) {
     record(
         golden,
         "order-with-seats",
-        Order { seats: seats(), given_by: "park".into(), terms, refund_won: 8, vouchers, ..order() },
+        Order { seats: seats(), given_by: "park".into(), refund_terms: terms, refund_won: 8, vouchers, ..order() },
     );
     record(golden, "seat", Seat { order: "order-1".into(), free_at: 1, sold: true, item: String::new() });
     let queue = |issued| Queue {
         last_number: issued,
-        admitted_up_to: 3,
+        last_offered_or_skipped: 3,
         old_offers_up_to: 4,
         expired_up_to: 5,
         old_offers: 6,
         new_offers: 7,
-        leavers: 0,
+        leavers_to_skip: 0,
     };
     let line = LineCounters {
         priority: queue(1),
@@ -289,11 +309,11 @@ fn tickets(golden: &mut Golden) {
         expiry_trigger_id: "t".into(),
         ..Place::default()
     };
-    message(golden, "answer-with-place", Answer { line: Some(line), place: Some(place), ..Answer::default() });
+    message(golden, "answer-with-place", Answer { line_counters: Some(line), place: Some(place), ..Answer::default() });
     let cancel = CancelOrder {
         units: 2,
         seats: seats(),
-        vouchers: vec![3],
+        voucher_numbers: vec![3],
         in_full: true,
         request_id: Bytes::from(vec![4; 16]),
         ..Default::default()
@@ -301,7 +321,7 @@ fn tickets(golden: &mut Golden) {
     for (name, kind) in [
         (
             "move",
-            Kind::MoveInLine(MoveInLine {
+            CommandKind::MoveInLine(MoveInLine {
                 sale: "s".into(),
                 user: "kim".into(),
                 action: 2,
@@ -309,19 +329,22 @@ fn tickets(golden: &mut Golden) {
                 priority: true,
             }),
         ),
-        ("end-offers", Kind::ExpireOffers(ExpireOffers { sale: "s".into() })),
+        ("end-offers", CommandKind::ExpireOffers(ExpireOffers { sale: "s".into() })),
         (
             "tend",
-            Kind::Housekeeping(Housekeeping {
+            CommandKind::Housekeeping(Housekeeping {
                 sale: "s".into(),
-                version: 1,
+                sale_version: 1,
                 after_user: "u".into(),
                 after_order: "o".into(),
             }),
         ),
-        ("place-seats", Kind::PlaceOrder(PlaceOrder { seats: seats(), given_by: "park".into(), ..Default::default() })),
-        ("cancel-part", Kind::CancelOrder(cancel)),
-        ("spend", Kind::UseVoucher(UseVoucher { amount_won: 1, ..Default::default() })),
+        (
+            "place-seats",
+            CommandKind::PlaceOrder(PlaceOrder { seats: seats(), given_by: "park".into(), ..Default::default() }),
+        ),
+        ("cancel-part", CommandKind::CancelOrder(cancel)),
+        ("spend", CommandKind::UseVoucher(UseVoucher { amount_won: 1, ..Default::default() })),
     ] {
         message(golden, &format!("command-{name}"), Command { kind: Some(kind) });
     }
@@ -329,12 +352,12 @@ fn tickets(golden: &mut Golden) {
 
 fn money(golden: &mut Golden) {
     use domain::payment::{Payment, RefundWork, SettleRefund};
-    use domain::wallet::{self, Movement, Wallet, Wallets};
-    golden.bytes("key-order-unknown", &keys::order_with_unknown_payment("shop", "spring", "order-1"));
-    golden.bytes("key-payment-outcomes", &keys::payment_outcomes("shop", "toss", "captured"));
-    golden.bytes("key-wallet", &keys::wallet("shop", "kim"));
-    golden.bytes("key-wallet-movement", &keys::wallet_movement("shop", "kim", "1 0 a"));
-    golden.bytes("key-wallet-total", &keys::wallet_total("shop"));
+    use domain::wallet::{self, Movement, Wallet, WalletBusiness};
+    golden.assert_matches_and_read("key-order-unknown", &keys::order_with_unknown_payment("shop", "spring", "order-1"));
+    golden.assert_matches_and_read("key-payment-outcomes", &keys::payment_outcome_counter("shop", "toss", "captured"));
+    golden.assert_matches_and_read("key-wallet", &keys::wallet("shop", "kim"));
+    golden.assert_matches_and_read("key-wallet-movement", &keys::wallet_movement("shop", "kim", "1 0 a"));
+    golden.assert_matches_and_read("key-wallet-total", &keys::wallet_total("shop"));
     record(golden, "counts-with-payments", ItemCounts { paying: 1, declined: 2, ..counts() });
     record(
         golden,
@@ -363,7 +386,7 @@ fn money(golden: &mut Golden) {
         kind: 2,
         reference: "r".into(),
         won: 3,
-        refused: true,
+        is_rejected_for_low_balance: true,
         balance_won: 4,
         at: 5,
         log_index: 6,
@@ -374,19 +397,20 @@ fn money(golden: &mut Golden) {
     let command = wallet::Command {
         kind: 3,
         user: "kim".into(),
-        id: "a".into(),
+        deduplication_id: "a".into(),
         refund_number: 1,
         reference: "r".into(),
         won: 2,
     };
-    message(golden, "command-wallet", BusinessCommand::wrap::<Wallets>(&command));
+    message(golden, "command-wallet", BusinessCommand::wrap::<WalletBusiness>(&command));
 }
 
 fn shows_and_history(golden: &mut Golden) {
-    use domain::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, RefundTerms, Seat, ShopKey};
-    golden.bytes("key-request", &keys::idempotency_record("shop", "spring=order-1", &[7; 16]));
-    golden.bytes("key-voucher-use", &keys::voucher_use("shop", "spring=order-1", 1, 2));
-    golden.bytes("key-voucher-request", &keys::voucher_request("shop", "spring=order-1", 1, &[7; 16]));
+    use domain::sale::{CancelTerms, DecideOrder, ExtendVoucher, RefundOrder, RefundTerms, Seat, ShopApiKey};
+    golden.assert_matches_and_read("key-request", &keys::idempotency_record("shop", "spring=order-1", &[7; 16]));
+    golden.assert_matches_and_read("key-voucher-use", &keys::voucher_use("shop", "spring=order-1", 1, 2));
+    golden
+        .assert_matches_and_read("key-voucher-request", &keys::voucher_request("shop", "spring=order-1", 1, &[7; 16]));
     record(golden, "sale-with-title", Sale { title: "t".into(), ..sale() });
     let cancel = Some(CancelTerms { free_days: Some(0), fee_won: 1, not_cancellable: true });
     let (show, providers, approval_topic) = ("s".to_owned(), vec!["wallet".into()], "a".into());
@@ -397,7 +421,7 @@ fn shows_and_history(golden: &mut Golden) {
         approval_topic,
         approve_within: 2,
         cancel_terms: cancel,
-        dates_changed: true,
+        ticket_dates_ever_changed: true,
         ..item()
     };
     record(golden, "item-of-show", of_show);
@@ -410,10 +434,10 @@ fn shows_and_history(golden: &mut Golden) {
         ..Default::default()
     };
     record(golden, "item-with-former-dates", Item { former_dates: vec![former], ..Item::default() });
-    let mistake = domain::sale::FormerDates { replaced_at: 1, last_excluded_order: 2, ..Default::default() };
+    let mistake = domain::sale::FormerDates { replaced_at: 1, last_order_before_mistake: 2, ..Default::default() };
     message(golden, "former-dates-of-mistake", mistake);
     message(golden, "tally-of-sold-out-sale", Tally { closed_as_sold_out: 1, ..Tally::default() });
-    message(golden, "terms-with-latest-start", RefundTerms { latest_start: 1, ..RefundTerms::default() });
+    message(golden, "terms-with-latest-start", RefundTerms { latest_show_start: 1, ..RefundTerms::default() });
     record(golden, "counts-with-uses", ItemCounts { rejected: 1, used: 2, spent_won: 3, ..counts() });
     record(golden, "seat-of-show", Seat { item: "i".into(), ..Seat::default() });
     let uses = vec![VoucherUse { key_id: "k".into(), ..VoucherUse::default() }];
@@ -421,25 +445,36 @@ fn shows_and_history(golden: &mut Golden) {
         uses,
         refunded_won: 1,
         archived_use_count: 2,
-        extended_until: 3,
-        is_in_item_counts: true,
+        expiry_set_by_operator: 3,
+        are_uses_in_item_counts: true,
         ..Voucher::default()
     }];
     let (show, rejection) = ("s".into(), "r".into());
     let approval_trigger = "t".into();
-    let of_show = Order { show, awaits_approval: true, rejection, approval_trigger, terms, vouchers, ..order() };
+    let of_show = Order {
+        show,
+        awaits_approval: true,
+        rejection,
+        approval_trigger_id: approval_trigger,
+        refund_terms: terms,
+        vouchers,
+        ..order()
+    };
     record(golden, "order-of-show", of_show);
-    let items = vec![ItemStock { taken_by_other_price_classes: 1, ..ItemStock::default() }];
+    let items = vec![ItemWithCounts { taken_by_other_price_classes: 1, ..ItemWithCounts::default() }];
     message(golden, "answer-with-unknown-use", Answer { items, is_use_unknown: true, ..Answer::default() });
-    let key = || Some(ShopKey { id: "k".into(), shop: "s".into() });
+    let key = || Some(ShopApiKey { id: "k".into(), shop: "s".into() });
     let text = |text: &str| text.to_owned();
     let request = Bytes::from(vec![3; 16]);
     for (name, kind) in [
-        ("create", Kind::Put(PutSale { create_only: true, ..Default::default() })),
-        ("cancel-expecting", Kind::CancelOrder(CancelOrder { expected_refund_won: Some(0), ..Default::default() })),
+        ("create", CommandKind::Put(PutSale { create_only: true, ..Default::default() })),
+        (
+            "cancel-expecting",
+            CommandKind::CancelOrder(CancelOrder { expected_refund_won: Some(0), ..Default::default() }),
+        ),
         (
             "use-at-gate",
-            Kind::UseVoucher(UseVoucher {
+            CommandKind::UseVoucher(UseVoucher {
                 key_id: text("k"),
                 shop_key: key(),
                 expected_sale_id: text("s"),
@@ -448,24 +483,37 @@ fn shows_and_history(golden: &mut Golden) {
                 ..Default::default()
             }),
         ),
-        ("return-at-shop", Kind::ReturnVoucher(ReturnVoucher { shop_key: key(), use_number: 1, ..Default::default() })),
+        (
+            "return-at-shop",
+            CommandKind::ReturnVoucher(ReturnVoucher { shop_key: key(), use_number: 1, ..Default::default() }),
+        ),
         (
             "decide-order",
-            Kind::DecideOrder(DecideOrder { sale: text("s"), order: text("o"), approved: true, reason: text("r") }),
+            CommandKind::DecideOrder(DecideOrder {
+                sale: text("s"),
+                order: text("o"),
+                approved: true,
+                reason: text("r"),
+            }),
         ),
         (
             "refund-order",
-            Kind::RefundOrder(RefundOrder {
+            CommandKind::RefundOrder(RefundOrder {
                 sale: text("s"),
                 order: text("o"),
                 won: 1,
-                voucher: 2,
+                voucher_number: 2,
                 request_id: request,
             }),
         ),
         (
             "extend-voucher",
-            Kind::ExtendVoucher(ExtendVoucher { sale: text("s"), order: text("o"), vouchers: vec![1], valid_until: 2 }),
+            CommandKind::ExtendVoucher(ExtendVoucher {
+                sale: text("s"),
+                order: text("o"),
+                voucher_numbers: vec![1],
+                valid_until: 2,
+            }),
         ),
     ] {
         message(golden, &format!("command-{name}"), Command { kind: Some(kind) });
@@ -474,12 +522,12 @@ fn shows_and_history(golden: &mut Golden) {
 
 fn leavers(golden: &mut Golden) {
     use domain::sale::{LeaverBitmap, LineCounters, Place, Queue};
-    golden.bytes("key-leavers", &keys::line_leavers("shop", "spring", true, 2));
+    golden.assert_matches_and_read("key-leavers", &keys::line_leavers("shop", "spring", true, 2));
     record(golden, "leavers", LeaverBitmap { bits: vec![0, 6] });
     record(
         golden,
         "line-with-leavers",
-        LineCounters { normal: Queue { leavers: 1, ..Queue::default() }, ..LineCounters::default() },
+        LineCounters { normal: Queue { leavers_to_skip: 1, ..Queue::default() }, ..LineCounters::default() },
     );
     record(
         golden,
@@ -490,9 +538,15 @@ fn leavers(golden: &mut Golden) {
 
 fn reissues(golden: &mut Golden) {
     let (sale, order, user, request) = ("s".into(), "o".into(), "lee".into(), Bytes::from(vec![3; 16]));
-    let reissue =
-        domain::sale::ReissueVoucher { sale, order, voucher: 1, user, code: Some(secret()), request_id: request };
-    message(golden, "command-reissue-voucher", Command { kind: Some(Kind::ReissueVoucher(reissue)) });
+    let reissue = domain::sale::ReissueVoucher {
+        sale,
+        order,
+        voucher_number: 1,
+        new_holder: user,
+        code: Some(secret()),
+        request_id: request,
+    };
+    message(golden, "command-reissue-voucher", Command { kind: Some(CommandKind::ReissueVoucher(reissue)) });
     record(golden, "voucher-passed", Voucher { transferred_to: "lee".into(), ..Voucher::default() });
     record(
         golden,

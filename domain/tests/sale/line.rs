@@ -2,7 +2,8 @@
 
 use domain::payment::Outcome;
 use domain::sale::{
-    self, Answer, CloseSale, Kind, LineAction, LineCounters, LineSettings, LineStatus, MoveInLine, PlaceState, Sale,
+    self, Answer, CloseSale, CommandKind, LineAction, LineCounters, LineSettings, LineStatus, MoveInLine, PlaceState,
+    Sale,
 };
 use domain::triggers::Purpose;
 use domain::{CommandOutcome, Refusal};
@@ -34,7 +35,7 @@ pub fn command(what: LineAction, user: u32) -> MoveInLine {
 }
 
 pub fn make(world: &mut World, what: LineAction, user: u32) -> Result<CommandOutcome<Answer>, Refusal> {
-    world.ask(Kind::MoveInLine(command(what, user)))
+    world.ask(CommandKind::MoveInLine(command(what, user)))
 }
 
 pub fn all(world: &mut World, what: LineAction, users: impl IntoIterator<Item = u32>) {
@@ -81,7 +82,12 @@ fn the_worked_example() {
         paid.into_iter().for_each(|user| buy(&mut world, user));
         let line = line(&world);
         assert_eq!(
-            [line.active, line.open_offer_count(), line.priority.admitted_up_to, line.normal.admitted_up_to],
+            [
+                line.active,
+                line.open_offer_count(),
+                line.priority.last_offered_or_skipped,
+                line.normal.last_offered_or_skipped
+            ],
             counters,
             "at {second} s"
         );
@@ -105,7 +111,10 @@ fn a_paid_order_ends_the_place_and_admits_the_next_in_one_entry() {
     let mut world = opened(6, 9, 6);
     assert_eq!(refused(make(&mut world, LineAction::Enter, 7)), "NOT_ADMITTED");
     buy(&mut world, 1);
-    assert_eq!((world.sold(), place(&world, 1).0, line(&world).normal.admitted_up_to), (1, PlaceState::Completed, 7));
+    assert_eq!(
+        (world.sold(), place(&world, 1).0, line(&world).normal.last_offered_or_skipped),
+        (1, PlaceState::Completed, 7)
+    );
     for user in ["1", "7", "stranger"] {
         assert_eq!(refused(world.place(order("order-more", user))), "NOT_ADMITTED");
     }
@@ -123,7 +132,10 @@ fn a_place_ends_to_the_millisecond_and_a_new_one_is_at_the_end() {
     // Neither the trigger nor the token of the old place affects the new one.
     world.run_internal();
     assert_eq!(
-        refused(world.ask(Kind::MoveInLine(MoveInLine { created_generation: made, ..command(LineAction::Leave, 2) }))),
+        refused(
+            world
+                .ask(CommandKind::MoveInLine(MoveInLine { created_generation: made, ..command(LineAction::Leave, 2) }))
+        ),
         "place"
     );
     assert_eq!((place(&world, 2), line(&world).active), ((PlaceState::Waiting, 2), 1));
@@ -197,13 +209,13 @@ fn offers_end_at_the_second_step_and_a_user_who_missed_one_is_next() {
     let mut world = opened(6, 20, 0);
     for (second, admitted) in [(39, 6), (40, 12)] {
         world.until(second);
-        assert_eq!(line(&world).normal.admitted_up_to, admitted);
+        assert_eq!(line(&world).normal.last_offered_or_skipped, admitted);
     }
     all(&mut world, LineAction::Enter, [1]);
     assert_eq!((place(&world, 1), line(&world).priority.last_number), ((PlaceState::Waiting, 1), 1));
     all(&mut world, LineAction::Leave, [7]);
     all(&mut world, LineAction::Enter, [1]);
-    assert_eq!((place(&world, 1).0, line(&world).normal.admitted_up_to), (PlaceState::Active, 12));
+    assert_eq!((place(&world, 1).0, line(&world).normal.last_offered_or_skipped), (PlaceState::Active, 12));
     // If there is room, a late user enters at once. An idle line has no steps.
     world.until(200);
     assert_eq!(line(&world).offer_expiry_at, 0);
@@ -219,7 +231,7 @@ fn settings_change_while_users_wait() {
     assert_eq!(line(&world).open_offer_count(), 0);
     set(&mut world, Some(terms(4)));
     assert_eq!(line(&world).open_offer_count(), 3);
-    world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
+    world.ask(CommandKind::Close(CloseSale { sale: "spring".into() })).expect("closed");
     assert_eq!(
         [refused(make(&mut world, LineAction::Enter, 3)), refused(make(&mut world, LineAction::Join, 11))],
         ["CLOSED"; 2]
@@ -242,7 +254,7 @@ fn a_line_opens_at_its_time_and_priority_comes_first() {
     assert_eq!(refused(make(&mut world, LineAction::Join, 1)), "NOT_OPEN");
     world.now += 1;
     all(&mut world, LineAction::Join, [1]);
-    world.ask(Kind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 2) })).expect("joined");
+    world.ask(CommandKind::MoveInLine(MoveInLine { priority: true, ..command(LineAction::Join, 2) })).expect("joined");
     let wait = |user| line_status(&world, user).estimated_wait_ms(1, Timestamp::from_millis(world.now));
     assert_eq!([wait(1), wait(2)], [360_000, 60_000]);
     world.until(0);
@@ -264,7 +276,7 @@ fn a_step_that_becomes_a_dead_letter_does_not_stop_the_line() {
     let step = world.due(Purpose::ExpireOffers).remove(0);
     world.fail(&step);
     world.until(40);
-    assert_eq!(line(&world).normal.admitted_up_to, 2);
+    assert_eq!(line(&world).normal.last_offered_or_skipped, 2);
 }
 
 #[test]

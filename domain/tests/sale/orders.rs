@@ -1,7 +1,7 @@
 //! Opening times, stock and user limits.
 
 use domain::Reason;
-use domain::sale::{CloseSale, Item, Kind, OpenSale, RejectionCount, Tally, TallyOfItem};
+use domain::sale::{CloseSale, CommandKind, Item, OpenSale, RejectionCount, Tally, TallyOfItem};
 use scheduler::upgrade::LEVEL_0_1;
 
 use crate::world::*;
@@ -31,7 +31,10 @@ fn an_order_is_known_by_its_id_and_content() {
     world.now += 5_000;
     let again = world.place(order("order-1", "kim")).expect("repeated");
     assert!(again.replayed && !first.replayed);
-    assert_eq!((again.log_index, again.time, placed(&again)), (first.log_index, first.time, placed(&first)));
+    assert_eq!(
+        (again.log_index, again.decided_at_ms, placed(&again)),
+        (first.log_index, first.decided_at_ms, placed(&first))
+    );
     let other = world.place(order("order-1", "lee")).expect_err("another's");
     assert_eq!((other.reason(), world.sold()), (Reason::AlreadyExists, 1));
 }
@@ -53,7 +56,7 @@ fn the_last_unit_is_given_out_once_within_one_entry_too() {
     let mut world = World::open(coupon(2));
     let orders = ["kim", "lee", "park"].map(|user| {
         let codes = vec![world.draw()];
-        Kind::PlaceOrder(domain::sale::PlaceOrder { codes, ..order(&format!("order-{user}"), user) })
+        CommandKind::PlaceOrder(domain::sale::PlaceOrder { codes, ..order(&format!("order-{user}"), user) })
     });
     let answers = world.entry(orders.into()).expect("applied");
     assert_eq!(answers.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, true, false]);
@@ -85,8 +88,8 @@ fn stock_is_corrected_while_the_sale_is_open() {
 fn a_sale_is_opened_and_closed_by_hand() {
     let mut world = World::default();
     world.put(vec![coupon(100)]).expect("put");
-    let open = |closes_at| Kind::Open(OpenSale { sale: "spring".into(), closes_at, closes_at_local: None });
-    let close = || Kind::Close(CloseSale { sale: "spring".into() });
+    let open = |closes_at| CommandKind::Open(OpenSale { sale: "spring".into(), closes_at, closes_at_local: None });
+    let close = || CommandKind::Close(CloseSale { sale: "spring".into() });
     assert!(!world.ask(open(0)).expect("opened").replayed);
     assert!(world.ask(open(0)).expect("open").replayed);
     assert!(world.place(order("order-1", "kim")).is_ok());
@@ -103,21 +106,24 @@ fn a_tally_counts_once() {
     let mut world = World::open(coupon(100));
     let tally = |term, number, count| {
         let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count }];
-        let gone = TallyOfItem { item: "gone".into(), repeated: 9, refused: Vec::new() };
-        let items = vec![TallyOfItem { item: "coupon".into(), repeated: 2, refused }, gone];
-        Kind::Tally(Tally { sale: "spring".into(), term, number, items, ..Tally::default() })
+        let gone = TallyOfItem { item: "gone".into(), duplicate_requests: 9, refused: Vec::new() };
+        let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 2, refused }, gone];
+        CommandKind::Tally(Tally { sale: "spring".into(), term, number, items, ..Tally::default() })
     };
     for (term, number, count, replayed) in [(3, 7, 5, false), (3, 7, 5, true), (3, 6, 5, true), (4, 1, 1, false)] {
         assert_eq!(world.ask(tally(term, number, count)).expect("told").replayed, replayed, "{term}, {number}");
     }
     let counts = world.stocked()[0].counts.clone().expect("counted");
-    assert_eq!((counts.repeated, counts.refused), (4, vec![RejectionCount { reason: "SOLD_OUT".into(), count: 6 }]));
+    assert_eq!(
+        (counts.duplicate_requests, counts.refused),
+        (4, vec![RejectionCount { reason: "SOLD_OUT".into(), count: 6 }])
+    );
 }
 
 /// Fails if this build applies a command at which the first release halts. Their rows would differ.
 #[test]
 fn before_the_upgrade_is_finished_a_replica_halts() {
     let mut world = World::at_level(LEVEL_0_1);
-    let halt = world.entry(vec![Kind::Close(CloseSale { sale: "spring".into() })]).expect_err("halted");
+    let halt = world.entry(vec![CommandKind::Close(CloseSale { sale: "spring".into() })]).expect_err("halted");
     assert!(halt.reason.contains("feature level"), "{}", halt.reason);
 }

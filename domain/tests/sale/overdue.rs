@@ -1,6 +1,6 @@
 //! Payments that have no result when their order's hold ends.
 
-use domain::Kind as Asked;
+use domain::CommandKind as Asked;
 use domain::payment::{self, Outcome, PaymentState, RefundState, ResolvePayment};
 use domain::sale::{self, OrderState};
 use domain::triggers::Purpose;
@@ -47,9 +47,9 @@ fn a_withdrawn_payment_fails_its_order_in_either_order_of_the_log() {
     for is_end_first in [false, true] {
         let mut world = overdue(FEATURE_LEVEL);
         let (confirm, end) = (world.due(Purpose::ConfirmPayment).remove(0), world.due(Purpose::EndOrderHold).remove(0));
-        assert_eq!(sale::find_payment_withdrawal(&world.store, SHOP, &confirm.id).expect("read"), None);
+        assert_eq!(sale::find_capture_trigger_to_withdraw(&world.store, SHOP, &confirm.id).expect("read"), None);
         let withdrawal =
-            sale::find_payment_withdrawal(&world.store, SHOP, &end.id).expect("read").expect("a withdrawal");
+            sale::find_capture_trigger_to_withdraw(&world.store, SHOP, &end.id).expect("read").expect("a withdrawal");
         assert_eq!(withdrawal.id, confirm.id);
         if is_end_first {
             world.run_internal();
@@ -66,7 +66,7 @@ fn a_payment_that_is_being_queried_is_never_withdrawn() {
     let mut world = overdue(FEATURE_LEVEL);
     provider(&mut world, Purpose::ConfirmPayment, Outcome::Unknown, 0);
     let end = world.due(Purpose::EndOrderHold).remove(0);
-    assert_eq!(sale::find_payment_withdrawal(&world.store, SHOP, &end.id).expect("read"), None);
+    assert_eq!(sale::find_capture_trigger_to_withdraw(&world.store, SHOP, &end.id).expect("read"), None);
     world.now += MINUTE;
     provider(&mut world, Purpose::QueryPayment, Outcome::NotReached, 0);
     assert_eq!(state(&world), Some(PaymentState::Unknown));

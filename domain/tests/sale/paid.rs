@@ -4,9 +4,9 @@ use domain::notification::{Notice, NotificationKind};
 use domain::payment::{
     Outcome, PayWork, PaymentAuthorization, PaymentState, RefundOutcome, ResolvePayment, SettlePayment, SettleRefund,
 };
-use domain::sale::{self, CancelOrder, CloseSale, Item, Kind, Order, OrderState, PayOrder};
+use domain::sale::{self, CancelOrder, CloseSale, CommandKind, Item, Order, OrderState, PayOrder};
 use domain::triggers::Purpose;
-use domain::{CommandOutcome, Kind as Asked, Reason, Refusal};
+use domain::{CommandKind as Asked, CommandOutcome, Reason, Refusal};
 use prost::Message;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
@@ -30,7 +30,12 @@ pub fn pay(world: &mut World, id: &str, key: &str, won: u64) -> Result<CommandOu
     };
     let units = world.order(id).units;
     let codes = (0..units).map(|_| world.draw()).collect();
-    world.ask(Kind::PayOrder(PayOrder { sale: "spring".into(), order: id.into(), payment: Some(payment), codes }))
+    world.ask(CommandKind::PayOrder(PayOrder {
+        sale: "spring".into(),
+        order: id.into(),
+        payment: Some(payment),
+        codes,
+    }))
 }
 
 /// Pays an order, with a successful capture.
@@ -41,7 +46,7 @@ pub fn capture(world: &mut World, id: &str) {
 }
 
 pub fn cancel(world: &mut World, id: &str) -> Result<CommandOutcome<sale::Answer>, Refusal> {
-    world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into(), ..Default::default() }))
+    world.ask(CommandKind::CancelOrder(CancelOrder { sale: "spring".into(), order: id.into(), ..Default::default() }))
 }
 
 /// Completes the confirmation or query that is due with a result from the provider.
@@ -90,7 +95,7 @@ fn paid(stock: u32) -> World {
 }
 
 pub fn units(world: &World) -> (u32, u32) {
-    (world.counts().held, world.counts().sold)
+    (world.counts().held_units, world.counts().sold_units)
 }
 
 fn vouchers(order: &Order) -> Vec<sale::VoucherState> {
@@ -176,7 +181,7 @@ fn a_confirmation_is_repeated_while_the_vouchers_could_be_used() {
         assert_eq!(world.due(Purpose::ConfirmPayment).len(), usize::from(is_repeated));
         if is_repeated {
             let end = domain::triggers::id("spring=order-1", Purpose::EndOrderHold, 1);
-            assert!(sale::find_payment_withdrawal(&world.store, SHOP, &end).expect("read").is_none());
+            assert!(sale::find_capture_trigger_to_withdraw(&world.store, SHOP, &end).expect("read").is_none());
             world.run_internal();
             provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
             assert_eq!((world.order("order-1").state(), world.money()), (OrderState::Completed, [0, 0, WON, 0]));
@@ -197,7 +202,7 @@ fn a_wrong_amount_is_refunded_and_the_unit_is_free() {
 #[test]
 fn a_closed_sale_keeps_orders_that_are_being_paid() {
     let mut world = paying(2);
-    world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
+    world.ask(CommandKind::Close(CloseSale { sale: "spring".into() })).expect("closed");
     assert_eq!(world.place(order("order-2", "lee")).expect_err("closed").reason_name, "CLOSED");
     provider(&mut world, Purpose::ConfirmPayment, Outcome::Captured, PRICE);
     assert_eq!(world.order("order-1").state(), OrderState::Completed);
@@ -392,5 +397,5 @@ fn requests_are_accounted_for() {
     let mut world = paid(3);
     world.place(order("order-2", "lee")).expect("placed");
     let counts = world.counts();
-    assert_eq!((counts.orders, counts.completed_orders(), counts.pending, counts.free_units(3)), (2, 1, 1, 1));
+    assert_eq!((counts.orders_placed, counts.completed_orders(), counts.pending, counts.free_units(3)), (2, 1, 1, 1));
 }

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use domain::payment::{Outcome, RefundOutcome, RefundWork, RetryRefund, SettleRefund};
 use domain::sale::{
-    CancelOrder, GiftCardTerms, Item, Kind, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher,
+    CancelOrder, CommandKind, GiftCardTerms, Item, OrderState, PlaceOrder, RefundStep, ReturnVoucher, UseVoucher,
 };
 use domain::triggers::Purpose;
-use domain::{Kind as Asked, Refusal};
+use domain::{CommandKind as Asked, Refusal};
 use prost::Message;
 
 use crate::paid::{self, capture, product};
@@ -29,7 +29,7 @@ pub fn bought(item: Item, units: u32) -> World {
 /// Cancels the order, and returns its total refund so far.
 pub fn cancel(world: &mut World, how: CancelOrder) -> Result<u64, Refusal> {
     let answered =
-        world.ask(Kind::CancelOrder(CancelOrder { sale: "spring".into(), order: "order-1".into(), ..how }))?;
+        world.ask(CommandKind::CancelOrder(CancelOrder { sale: "spring".into(), order: "order-1".into(), ..how }))?;
     Ok(placed(&answered).refund_won)
 }
 
@@ -152,10 +152,10 @@ pub fn card(price_won: u64, expired_percent: u32) -> World {
 
 /// Spends from the gift card, or without an amount undoes the use. Returns the balance.
 pub fn spend(world: &mut World, won: Option<u64>, request: u8) -> Result<u64, Refusal> {
-    let Kind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
+    let CommandKind::UseVoucher(command) = using(&world.order("order-1"), request) else { panic!("a use") };
     let answered = world.ask(match won {
-        Some(amount_won) => Kind::UseVoucher(UseVoucher { amount_won, ..command }),
-        None => Kind::ReturnVoucher(ReturnVoucher {
+        Some(amount_won) => CommandKind::UseVoucher(UseVoucher { amount_won, ..command }),
+        None => CommandKind::ReturnVoucher(ReturnVoucher {
             code_hash: command.code_hash,
             use_request_id: command.request_id,
             ..Default::default()

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::payment::RefundOutcome;
-use domain::sale::{self, CancelOrder, Item, Kind, ReissueVoucher, ReturnVoucher, UseVoucher};
+use domain::sale::{self, CancelOrder, CommandKind, Item, ReissueVoucher, ReturnVoucher, UseVoucher};
 use domain::triggers::Purpose;
 use domain::{Reason, Refusal, keys};
 use scheduler::upgrade::LEVEL_0_3;
@@ -15,13 +15,20 @@ use crate::world::*;
 
 fn command(world: &mut World, voucher: u32, user: &str, request: u8) -> ReissueVoucher {
     let (sale, order, request) = ("spring".into(), "order-1".into(), Bytes::from(vec![request; 16]));
-    ReissueVoucher { sale, order, voucher, user: user.into(), code: Some(world.draw()), request_id: request }
+    ReissueVoucher {
+        sale,
+        order,
+        voucher_number: voucher,
+        new_holder: user.into(),
+        code: Some(world.draw()),
+        request_id: request,
+    }
 }
 
 /// Reissues a voucher of `order-1`, and returns whether that was a duplicate.
 pub fn reissue(world: &mut World, voucher: u32, user: &str, request: u8) -> Result<bool, Refusal> {
     let command = command(world, voucher, user, request);
-    Ok(world.ask(Kind::ReissueVoucher(command))?.replayed)
+    Ok(world.ask(CommandKind::ReissueVoucher(command))?.replayed)
 }
 
 fn finds_the_order(world: &World, user: &str) -> bool {
@@ -45,9 +52,9 @@ fn a_new_code_replaces_the_old_one_once_and_keeps_the_balance() {
 fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
     let mut world = card(50_000, 90);
     spend(&mut world, Some(3_000), 1).expect("spent");
-    let Kind::UseVoucher(old) = using(&world.order("order-1"), 1) else { panic!("a use") };
+    let CommandKind::UseVoucher(old) = using(&world.order("order-1"), 1) else { panic!("a use") };
     let back = |request: Bytes, number| {
-        Kind::ReturnVoucher(ReturnVoucher {
+        CommandKind::ReturnVoucher(ReturnVoucher {
             code_hash: old.code_hash.clone(),
             use_request_id: request,
             use_number: number,
@@ -55,7 +62,9 @@ fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
         })
     };
     reissue(&mut world, 0, "", 7).expect("reissued");
-    assert!(world.ask(Kind::UseVoucher(UseVoucher { amount_won: 3_000, ..old.clone() })).expect("a retry").replayed);
+    assert!(
+        world.ask(CommandKind::UseVoucher(UseVoucher { amount_won: 3_000, ..old.clone() })).expect("a retry").replayed
+    );
     for other in [back(Bytes::from(vec![2; 16]), 0), back(Bytes::new(), 1)] {
         assert_eq!(world.ask(other).expect_err("not by the id of a use").reason(), Reason::NotFound);
     }
@@ -72,7 +81,8 @@ fn a_replaced_code_only_repeats_and_returns_recorded_uses() {
 fn the_buyer_cannot_cancel_a_passed_voucher_and_still_gets_its_refund() {
     let mut world = bought(product(3), 3);
     reissue(&mut world, 3, "lee", 1).expect("passed");
-    for how in [CancelOrder::default(), CancelOrder { vouchers: vec![3], ..CancelOrder::default() }, some(3, 2)] {
+    for how in [CancelOrder::default(), CancelOrder { voucher_numbers: vec![3], ..CancelOrder::default() }, some(3, 2)]
+    {
         assert_eq!(reason(&cancel(&mut world, how).expect_err("passed"), "voucher"), ("NOT_CANCELLABLE", "3".into()));
     }
     assert_eq!(cancel(&mut world, some(2, 3)), Ok(2_000), "the buyer's own units go first");
@@ -113,17 +123,17 @@ fn a_rejected_request_changes_nothing() {
     world.place(order("order-2", "lee")).expect("placed, and not paid");
     let (before, valid) = (world.order("order-1"), command(&mut world, 2, "lee", 3));
     for (wrong, expected) in [
-        (ReissueVoucher { voucher: 1, ..valid.clone() }, "WRONG_STATE"),
-        (ReissueVoucher { voucher: 3, ..valid.clone() }, "WRONG_STATE"),
-        (ReissueVoucher { order: "order-2".into(), voucher: 1, ..valid.clone() }, "WRONG_STATE"),
-        (ReissueVoucher { voucher: 0, ..valid.clone() }, "voucher"),
-        (ReissueVoucher { voucher: 4, ..valid.clone() }, "voucher"),
-        (ReissueVoucher { user: "이 종각".into(), ..valid.clone() }, "user_id"),
+        (ReissueVoucher { voucher_number: 1, ..valid.clone() }, "WRONG_STATE"),
+        (ReissueVoucher { voucher_number: 3, ..valid.clone() }, "WRONG_STATE"),
+        (ReissueVoucher { order: "order-2".into(), voucher_number: 1, ..valid.clone() }, "WRONG_STATE"),
+        (ReissueVoucher { voucher_number: 0, ..valid.clone() }, "voucher"),
+        (ReissueVoucher { voucher_number: 4, ..valid.clone() }, "voucher"),
+        (ReissueVoucher { new_holder: "이 종각".into(), ..valid.clone() }, "user_id"),
         (ReissueVoucher { request_id: Bytes::new(), ..valid.clone() }, "request_id"),
         (ReissueVoucher { code: before.vouchers[0].code.clone(), ..valid.clone() }, "code"),
     ] {
-        assert_eq!(refused(world.ask(Kind::ReissueVoucher(wrong))), expected);
+        assert_eq!(refused(world.ask(CommandKind::ReissueVoucher(wrong))), expected);
     }
     assert_eq!(world.order("order-1"), before);
-    assert!(World::at_level(LEVEL_0_3).entry(vec![Kind::ReissueVoucher(valid)]).is_err(), "halts below level 4");
+    assert!(World::at_level(LEVEL_0_3).entry(vec![CommandKind::ReissueVoucher(valid)]).is_err(), "halts below level 4");
 }

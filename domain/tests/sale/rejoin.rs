@@ -2,7 +2,7 @@
 
 use domain::payment::Outcome;
 use domain::sale::PlaceState::{Active, Expired, Waiting};
-use domain::sale::{CloseSale, Kind, LineAction, LineSettings};
+use domain::sale::{CloseSale, CommandKind, LineAction, LineSettings};
 use domain::triggers::Purpose;
 use scheduler::time::Timestamp;
 
@@ -52,7 +52,7 @@ fn a_user_who_has_gone_gets_one_more_offer_and_costs_nothing_after_it() {
 #[test]
 fn a_place_expires_once_the_sale_has_closed() {
     let mut world = entered(1, 2);
-    world.ask(Kind::Close(CloseSale { sale: "spring".into() })).expect("closed");
+    world.ask(CommandKind::Close(CloseSale { sale: "spring".into() })).expect("closed");
     world.until(60);
     assert_eq!(place(&world, 1), (Expired, 0));
 }
@@ -63,7 +63,7 @@ fn a_late_trigger_changes_nothing_for_the_user() {
         [(LineAction::Join, (Waiting, 1)), (LineAction::Enter, (Waiting, 1)), (LineAction::Leave, (Expired, 0))]
     {
         let mut world = entered(1, 2);
-        let rejoined = |world: &World| line_status(world, 1).after_due_rejoin(Timestamp::from_millis(world.now));
+        let rejoined = |world: &World| line_status(world, 1).preview_rejoin_if_due(Timestamp::from_millis(world.now));
         world.now += 59_999;
         assert_eq!(rejoined(&world), None);
         world.now += 1;

@@ -1,7 +1,7 @@
 //! Named seats.
 
 use domain::payment::Outcome;
-use domain::sale::{self, CancelOrder, Item, Kind, PlaceOrder, SeatBlock};
+use domain::sale::{self, CancelOrder, CommandKind, Item, PlaceOrder, SeatBlock};
 use domain::triggers::Purpose;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
@@ -91,7 +91,7 @@ fn seats_are_added_and_cancelled_one_by_one_but_not_removed() {
         ..Default::default()
     };
     assert_eq!(
-        [(); 2].map(|()| world.ask(Kind::CancelOrder(cancel.clone())).expect("cancelled").replayed),
+        [(); 2].map(|()| world.ask(CommandKind::CancelOrder(cancel.clone())).expect("cancelled").replayed),
         [false, true]
     );
     assert_eq!((plan(&world).as_str(), units(&world)), (".....s", (0, 1)));

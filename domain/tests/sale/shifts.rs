@@ -1,6 +1,6 @@
 //! The record of bulk shifts, in the same partition as the tests of sales.
 
-use domain::shifts::{self, Command, RETENTION, SHIFTS_MAX, Shifts};
+use domain::shifts::{self, Command, RETENTION, SHIFTS_MAX, ShiftBusiness};
 use domain::{BusinessCommand, keys};
 use golden::Golden;
 use prost::Message;
@@ -15,7 +15,7 @@ fn command(token: &str, is_finished: bool) -> Command {
 fn record(world: &mut World, at_ms: u64, token: &str, is_finished: bool) {
     world.now = OPENS + at_ms;
     world
-        .command(domain::Kind::Business(BusinessCommand::wrap::<Shifts>(&command(token, is_finished))))
+        .command(domain::CommandKind::Business(BusinessCommand::wrap::<ShiftBusiness>(&command(token, is_finished))))
         .expect("taken");
 }
 
@@ -50,8 +50,11 @@ fn stored_bytes_do_not_change() {
     let mut world = World::default();
     record(&mut world, 1, "a", false);
     record(&mut world, 2, "a", true);
-    golden.bytes("command", &BusinessCommand::wrap::<Shifts>(&command("a", true)).encode_to_vec());
-    golden.bytes("key", &keys::bulk_shifts(SHOP));
-    golden.bytes("row", &world.store.rows()[&keys::bulk_shifts(SHOP)]);
-    golden.done();
+    golden.assert_matches_and_read(
+        "command",
+        &BusinessCommand::wrap::<ShiftBusiness>(&command("a", true)).encode_to_vec(),
+    );
+    golden.assert_matches_and_read("key", &keys::bulk_shifts(SHOP));
+    golden.assert_matches_and_read("row", &world.store.rows()[&keys::bulk_shifts(SHOP)]);
+    golden.assert_all_files_used();
 }

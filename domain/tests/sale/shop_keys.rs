@@ -1,7 +1,7 @@
 //! The rows that a shop key can add to a voucher are limited.
 
 use bytes::Bytes;
-use domain::sale::{Answer, Kind, ReturnVoucher, ShopKey, UseVoucher};
+use domain::sale::{Answer, CommandKind, ReturnVoucher, ShopApiKey, UseVoucher};
 use domain::{CommandOutcome, Refusal, keys};
 
 use crate::refunds::card;
@@ -9,13 +9,13 @@ use crate::reissue::reissue;
 use crate::sweep::{pass, rows};
 use crate::world::*;
 
-fn key(id: &str, shop: &str) -> Option<ShopKey> {
-    Some(ShopKey { id: id.into(), shop: shop.into() })
+fn key(id: &str, shop: &str) -> Option<ShopApiKey> {
+    Some(ShopApiKey { id: id.into(), shop: shop.into() })
 }
 
-fn use_of(world: &World, shop_key: &Option<ShopKey>, id: u128) -> UseVoucher {
+fn use_of(world: &World, shop_key: &Option<ShopApiKey>, id: u128) -> UseVoucher {
     let code = world.order("order-1").vouchers[0].code.clone().expect("a code").hash;
-    let (request, ShopKey { id: key_id, shop }) =
+    let (request, ShopApiKey { id: key_id, shop }) =
         (Bytes::copy_from_slice(&id.to_be_bytes()), shop_key.clone().unwrap_or_default());
     UseVoucher {
         code_hash: code,
@@ -28,14 +28,14 @@ fn use_of(world: &World, shop_key: &Option<ShopKey>, id: u128) -> UseVoucher {
     }
 }
 
-fn spend(world: &mut World, key: &Option<ShopKey>, id: u128) -> Result<CommandOutcome<Answer>, Refusal> {
-    world.ask(Kind::UseVoucher(use_of(world, key, id)))
+fn spend(world: &mut World, key: &Option<ShopApiKey>, id: u128) -> Result<CommandOutcome<Answer>, Refusal> {
+    world.ask(CommandKind::UseVoucher(use_of(world, key, id)))
 }
 
 /// Returns a use, and reports whether the voucher had it.
-fn undo(world: &mut World, key: &Option<ShopKey>, id: u128) -> bool {
+fn undo(world: &mut World, key: &Option<ShopApiKey>, id: u128) -> bool {
     let UseVoucher { code_hash: code, request_id: request, shop_key, .. } = use_of(world, key, id);
-    let answered = world.ask(Kind::ReturnVoucher(ReturnVoucher {
+    let answered = world.ask(CommandKind::ReturnVoucher(ReturnVoucher {
         code_hash: code,
         use_request_id: request,
         shop_key,
@@ -83,7 +83,7 @@ fn a_shop_key_spends_a_card_in_at_most_ten_thousand_parts() {
     let first = use_of(&world, &till, 0);
     for batch in 0..100_u128 {
         let request = |id: u128| Bytes::copy_from_slice(&(batch * 100 + id).to_be_bytes());
-        let uses = (0..100).map(|id| Kind::UseVoucher(UseVoucher { request_id: request(id), ..first.clone() }));
+        let uses = (0..100).map(|id| CommandKind::UseVoucher(UseVoucher { request_id: request(id), ..first.clone() }));
         assert!(world.entry(uses.collect()).expect("applied").iter().all(Result::is_ok));
     }
     assert_eq!(refused(spend(&mut world, &till, 10_000)), "LIMIT_REACHED");

@@ -1,7 +1,7 @@
 //! Price classes of one show, gates, and changes of a sale that has orders.
 
 use domain::Reason;
-use domain::sale::{self, CancelOrder, Item, ItemStock, Kind, PlaceOrder, PutSale, UseVoucher};
+use domain::sale::{self, CancelOrder, CommandKind, Item, ItemWithCounts, PlaceOrder, PutSale, UseVoucher};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
@@ -28,7 +28,10 @@ fn seat(item: &str, user: &str, seats: &str) -> PlaceOrder {
 
 fn free(world: &World) -> (Vec<u32>, u32) {
     let items = world.stocked();
-    (items.iter().map(ItemStock::free_units).collect(), sale::distinct_free_units(&items.iter().collect::<Vec<_>>()))
+    (
+        items.iter().map(ItemWithCounts::free_units).collect(),
+        sale::distinct_free_units(&items.iter().collect::<Vec<_>>()),
+    )
 }
 
 fn plan(world: &World, item: &str) -> String {
@@ -58,7 +61,7 @@ fn another_price_class_takes_over_the_seat_of_an_order_that_has_ended() {
     world.now = placed(&world.place(seat("adult", "kim", "A-1-1 A-1-2")).expect("placed")).expires_at;
     world.place(seat("child", "lee", "A-1-1")).expect("taken over");
     world.run_internal();
-    let held: Vec<u32> = world.stocked().iter().map(|one| one.counts.as_ref().expect("counted").held).collect();
+    let held: Vec<u32> = world.stocked().iter().map(|one| one.counts.as_ref().expect("counted").held_units).collect();
     assert_eq!((held, plan(&world, "adult").as_str(), free(&world).1), (vec![0, 1, 0], "h..", 5));
 }
 
@@ -117,9 +120,9 @@ fn items_with_orders_join_a_show_with_their_seats_and_limits() {
     world.place(seat("child", "kim", "A-1-2")).expect("placed");
     assert!(world.put(items()).expect("repeated").replayed);
 
-    let Kind::UseVoucher(command) = using(&world.order("kim-adult"), 0) else { panic!("a use") };
+    let CommandKind::UseVoucher(command) = using(&world.order("kim-adult"), 0) else { panic!("a use") };
     world
-        .ask(Kind::UseVoucher(UseVoucher { expected_show: "sat".into(), ..command }))
+        .ask(CommandKind::UseVoucher(UseVoucher { expected_show: "sat".into(), ..command }))
         .expect("the ticket is for the show");
     paid::cancel(&mut world, "kim-child").expect("cancelled");
     assert_eq!((plan(&world, "adult").as_str(), free(&world)), ("s..", (vec![2, 2, 3, 3], 8)));
@@ -136,7 +139,7 @@ fn a_hold_from_before_the_show_is_taken_over_by_another_class() {
     world.now = world.order("kim-adult").expires_at;
     world.place(seat("child", "lee", "A-1-1")).expect("taken over");
     world.run_internal();
-    let held: Vec<u32> = world.stocked().iter().map(|one| one.counts.as_ref().expect("counted").held).collect();
+    let held: Vec<u32> = world.stocked().iter().map(|one| one.counts.as_ref().expect("counted").held_units).collect();
     assert_eq!((held, plan(&world, "adult").as_str()), (vec![0, 1], "h.."));
 }
 
@@ -151,10 +154,10 @@ fn a_gate_admits_only_the_expected_vouchers() {
     let mut world = show();
     world.place(seat("child", "kim", "A-1-1")).expect("placed");
     capture(&mut world, "kim-child");
-    let Kind::UseVoucher(command) = using(&world.order("kim-child"), 0) else { panic!("a use") };
+    let CommandKind::UseVoucher(command) = using(&world.order("kim-child"), 0) else { panic!("a use") };
     let mut scan = |sale: &str, item: &str, show: &str| {
         let (sale, item, show) = (sale.into(), item.into(), show.into());
-        world.ask(Kind::UseVoucher(UseVoucher {
+        world.ask(CommandKind::UseVoucher(UseVoucher {
             expected_sale_id: sale,
             expected_item_id: item,
             expected_show: show,
@@ -167,9 +170,9 @@ fn a_gate_admits_only_the_expected_vouchers() {
     scan("spring", "child", "sat").expect("admitted");
 
     let mut world = bought(ticket(1_000, &[]), 1);
-    let Kind::UseVoucher(command) = using(&world.order("order-1"), 0) else { panic!("a use") };
+    let CommandKind::UseVoucher(command) = using(&world.order("order-1"), 0) else { panic!("a use") };
     world
-        .ask(Kind::UseVoucher(UseVoucher { expected_show: "coupon".into(), ..command }))
+        .ask(CommandKind::UseVoucher(UseVoucher { expected_show: "coupon".into(), ..command }))
         .expect("a single item is its show");
 }
 
@@ -208,7 +211,7 @@ fn a_create_only_put_is_idempotent_and_replaces_nothing() {
     let mut create = |stock| {
         let command =
             PutSale { sale: Some(spring()), items: vec![coupon(stock)], expected_version: 0, create_only: true };
-        world.ask(Kind::Put(command)).map(|answered| answered.replayed).map_err(|refusal| refusal.reason())
+        world.ask(CommandKind::Put(command)).map(|answered| answered.replayed).map_err(|refusal| refusal.reason())
     };
     assert_eq!([create(1), create(1), create(2)], [Ok(false), Ok(true), Err(Reason::AlreadyExists)]);
 }

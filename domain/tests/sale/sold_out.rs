@@ -2,8 +2,8 @@
 
 use domain::sale::Availability::{Begun, Closed, NotOpen, OffSale, OnSale, SoldOut};
 use domain::sale::{
-    self, Item, Kind, LineSettings, Order, Place, PlaceOrder, PutSale, RejectedOrder, RejectionCount, Sale, State,
-    Tally, TallyOfItem,
+    self, CommandKind, Item, LineSettings, Order, Place, PlaceOrder, PutSale, RejectedOrder, RejectionCount, Sale,
+    State, Tally, TallyOfItem,
 };
 use domain::triggers::Purpose;
 use golden::Golden;
@@ -26,7 +26,7 @@ fn state(world: &World) -> State {
 
 fn put_closing(world: &mut World, items: Vec<Item>) {
     let sale = Some(Sale { close_when_sold_out: true, ..spring() });
-    world.ask(Kind::Put(PutSale { sale, items, ..Default::default() })).expect("put");
+    world.ask(CommandKind::Put(PutSale { sale, items, ..Default::default() })).expect("put");
 }
 
 fn closing(items: Vec<Item>) -> World {
@@ -111,7 +111,7 @@ fn a_put_closes_only_a_sale_that_it_sells_out() {
     world.place(order("order-1", "kim")).expect("placed");
     put_closing(&mut world, vec![coupon(1)]);
     assert_eq!(state(&world), State::Closed);
-    world.ask(Kind::Open(sale::OpenSale { sale: "spring".into(), ..Default::default() })).expect("opened");
+    world.ask(CommandKind::Open(sale::OpenSale { sale: "spring".into(), ..Default::default() })).expect("opened");
     put_closing(&mut world, vec![Item { name: "Tea".into(), ..coupon(1) }]);
     assert_eq!((state(&world), stored(&world).closes_at), (State::Open, CLOSES));
 }
@@ -120,18 +120,18 @@ fn tally(number: u64, refused: &[(&str, u64)], listed: usize) -> Tally {
     let refused = refused.iter().map(|&(reason, count)| RejectionCount { reason: reason.into(), count }).collect();
     let [order, item, user, reason] = ["order-7", "coupon", "lee", "SOLD_OUT"].map(String::from);
     let rejections = vec![RejectedOrder { order, item, user, units: 1, reason, at: OPENS }; listed];
-    let items = vec![TallyOfItem { item: "coupon".into(), repeated: 5, refused }];
+    let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 5, refused }];
     Tally { sale: "spring".into(), term: 1, number, items, rejections, closed_as_sold_out: 0 }
 }
 
 #[test]
 fn a_tally_announces_its_rejections_once() {
     let mut world = World::open(coupon(0));
-    world.ask(Kind::Tally(tally(1, &[("SOLD_OUT", 1)], 1))).expect("the sale has no topic yet");
+    world.ask(CommandKind::Tally(tally(1, &[("SOLD_OUT", 1)], 1))).expect("the sale has no topic yet");
     world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
     let rush = tally(2, &[("LIMIT_REACHED", 200), ("NOT_ADMITTED", 7), ("SOLD_OUT", 4_001)], 1);
     for tally in [rush.clone(), rush, tally(3, &[("CLOSED", 9)], 0), tally(4, &[("SOLD_OUT", 500)], 101)] {
-        world.ask(Kind::Tally(tally)).expect("counted");
+        world.ask(CommandKind::Tally(tally)).expect("counted");
     }
     let due = world.due(Purpose::GiftOrSaleEvent);
     let events: Vec<Value> = due.iter().map(|work| serde_json::from_slice(&work.payload).expect("JSON")).collect();
@@ -143,13 +143,13 @@ fn a_tally_announces_its_rejections_once() {
     assert_eq!((second["orders"].as_array().map(Vec::len), &second["omitted"]), (Some(100), &json!(400)));
 
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sale-options"));
-    golden.bytes("orders-rejected", &due[0].payload);
-    golden.bytes("tally", &tally(1, &[], 1).encode_to_vec());
+    golden.assert_matches_and_read("orders-rejected", &due[0].payload);
+    golden.assert_matches_and_read("tally", &tally(1, &[], 1).encode_to_vec());
     let line = Some(LineSettings { rejoin_max: 2, restrict_reads: true, ..LineSettings::default() });
     let sale = Sale { close_when_sold_out: true, rejection_topic: "t".into(), line, ..Sale::default() };
-    golden.bytes("sale", &sale.encode_to_vec());
+    golden.assert_matches_and_read("sale", &sale.encode_to_vec());
     let (description, kept_pool, other_pools) = ("d".into(), "k".into(), vec!["o".into()]);
-    golden.bytes(
+    golden.assert_matches_and_read(
         "item",
         &Item {
             description,
@@ -160,10 +160,13 @@ fn a_tally_announces_its_rejections_once() {
         }
         .encode_to_vec(),
     );
-    golden.bytes("order", &Order { original_storage_name: "k".into(), ..Order::default() }.encode_to_vec());
-    golden.bytes("place", &Place { rejoins: 1, ..Place::default() }.encode_to_vec());
-    golden.bytes("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
-    golden.done();
+    golden.assert_matches_and_read(
+        "order",
+        &Order { original_storage_name: "k".into(), ..Order::default() }.encode_to_vec(),
+    );
+    golden.assert_matches_and_read("place", &Place { rejoin_count: 1, ..Place::default() }.encode_to_vec());
+    golden.assert_matches_and_read("sale-sold-out", &Sale { sold_out_at: 1, ..Sale::default() }.encode_to_vec());
+    golden.assert_all_files_used();
 }
 
 #[test]
@@ -171,7 +174,9 @@ fn a_sale_that_closed_as_sold_out_announces_its_rejections_from_level_5_on() {
     for (level, events) in [(LEVEL_0_4, 0), (LEVEL_0_5, 1)] {
         let mut world = World::at_level(level);
         world.put_sale(Sale { rejection_topic: "missed".into(), ..spring() }, coupon(0)).expect("put");
-        world.ask(Kind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) })).expect("counted");
+        world
+            .ask(CommandKind::Tally(Tally { closed_as_sold_out: 1, ..tally(1, &[("CLOSED", 1)], 1) }))
+            .expect("counted");
         assert_eq!(world.due(Purpose::GiftOrSaleEvent).len(), events);
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use domain::keys;
-use domain::sale::{GiftCardTerms, Item, Kind, LineAction, OpenSale, Sale};
+use domain::sale::{CommandKind, GiftCardTerms, Item, LineAction, OpenSale, Sale};
 use domain::triggers::Purpose;
 use scheduler::store::Read;
 
@@ -33,7 +33,7 @@ fn places_go_a_day_after_closing_unless_the_sale_is_opened_again() {
     let mut world = opened(2, 110, 1);
     let reopen = |world: &mut World| {
         let open = OpenSale { sale: "spring".into(), closes_at: world.now + DAY, closes_at_local: None };
-        world.ask(Kind::Open(open)).expect("opened");
+        world.ask(CommandKind::Open(open)).expect("opened");
     };
     // The trigger has fired, and has not run yet.
     world.now = CLOSES + DAY;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use domain::Reason;
-use domain::sale::{Item, Kind, ReturnVoucher, VoucherState};
+use domain::sale::{CommandKind, Item, ReturnVoucher, VoucherState};
 use scheduler::time::Timestamp;
 
 use crate::world::*;
@@ -14,7 +14,7 @@ fn a_voucher_is_used_once_and_a_duplicate_is_recognised() {
     let first = world.ask(using(&order, 1)).expect("used");
     world.now += 1_000;
     let again = world.ask(using(&order, 1)).expect("repeated");
-    assert_eq!((again.replayed, again.log_index, again.time), (true, first.log_index, first.time));
+    assert_eq!((again.replayed, again.log_index, again.decided_at_ms), (true, first.log_index, first.decided_at_ms));
     for request in [0, 2] {
         let refusal = world.ask(using(&order, request)).expect_err("used before");
         assert_eq!(reason(&refusal, "state"), ("WRONG_STATE", "USED".to_owned()));
@@ -48,7 +48,11 @@ fn a_use_is_undone_once() {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let back = |request: u8| {
         let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-        Kind::ReturnVoucher(ReturnVoucher { code_hash: code.clone(), use_request_id: request, ..Default::default() })
+        CommandKind::ReturnVoucher(ReturnVoucher {
+            code_hash: code.clone(),
+            use_request_id: request,
+            ..Default::default()
+        })
     };
     assert_eq!(world.ask(back(0)).expect_err("never used").reason_name, "WRONG_STATE");
     world.ask(using(&order, 1)).expect("used");
@@ -66,6 +70,6 @@ fn a_use_is_undone_once() {
 fn an_unknown_code_is_not_found() {
     let mut world = World::open(coupon(1));
     let unknown =
-        Kind::ReturnVoucher(ReturnVoucher { code_hash: Bytes::from_static(b"nothing"), ..Default::default() });
+        CommandKind::ReturnVoucher(ReturnVoucher { code_hash: Bytes::from_static(b"nothing"), ..Default::default() });
     assert_eq!(world.ask(unknown).expect_err("no such code").reason(), Reason::NotFound);
 }

@@ -2,10 +2,10 @@
 
 use domain::payment::{PaymentAuthorization, RetryRefund};
 use domain::remote::Step;
-use domain::sale::{Item, Kind, OrderState, PayOrder, PlaceOrder};
+use domain::sale::{CommandKind, Item, OrderState, PayOrder, PlaceOrder};
 use domain::triggers::{Purpose, REMOTE_STEP_TOPIC};
-use domain::wallet::{self, Command, Wallets};
-use domain::{BusinessCommand, Kind as Asked, Refusal, Reply, ledger};
+use domain::wallet::{self, Command, WalletBusiness};
+use domain::{BusinessCommand, CommandKind as Asked, Refusal, Reply, ledger};
 use scheduler::time::Timestamp;
 
 use crate::paid::product;
@@ -13,9 +13,14 @@ use crate::refunds::{cancel, some};
 use crate::world::*;
 
 fn charge(users: &mut World, id: &str, won: u64) -> Result<Reply, Refusal> {
-    let command =
-        Command { kind: wallet::Kind::Charge.into(), user: "kim".into(), id: id.into(), won, ..Command::default() };
-    users.command(Asked::Business(BusinessCommand::wrap::<Wallets>(&command)))
+    let command = Command {
+        kind: wallet::MovementKind::Charge.into(),
+        user: "kim".into(),
+        deduplication_id: id.into(),
+        won,
+        ..Command::default()
+    };
+    users.command(Asked::Business(BusinessCommand::wrap::<WalletBusiness>(&command)))
 }
 
 fn balance(users: &World) -> u64 {
@@ -34,7 +39,7 @@ fn paying() -> World {
             amount_won: 2_000,
         });
         let codes = vec![world.draw(), world.draw()];
-        world.ask(Kind::PayOrder(PayOrder { sale: "spring".into(), order: "order-1".into(), payment, codes }))
+        world.ask(CommandKind::PayOrder(PayOrder { sale: "spring".into(), order: "order-1".into(), payment, codes }))
     };
     assert_eq!(refused(pay("lee")), "payment_key", "nobody pays from another's wallet");
     pay("kim").expect("asked for");

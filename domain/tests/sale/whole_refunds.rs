@@ -1,6 +1,6 @@
 //! Payments that can only be refunded as a whole, or only until a deadline.
 
-use domain::Kind as Asked;
+use domain::CommandKind as Asked;
 use domain::payment::RefundObstacle::{DeadlinePassed, WholeOnly};
 use domain::payment::RefundOutcome::{Done, Refused};
 use domain::payment::{self, Outcome, Payment, RefundState, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
@@ -109,7 +109,7 @@ fn a_rejected_full_refund_waits_for_an_operator() {
     }
     assert_eq!([provider(&mut world, Refused).1, provider(&mut world, Refused).1], [1_000, 2_000]);
     assert!(needs_review(&world) && world.due(Purpose::Refund).is_empty());
-    assert_eq!(payment(&world).owed_refund_won(), 2_000);
+    assert_eq!(payment(&world).total_owed_refund_won(), 2_000);
 }
 
 #[test]

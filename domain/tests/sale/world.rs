@@ -2,13 +2,14 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, Answer, Command, Item, ItemCounts, ItemStock, Kind, Order, PlaceOrder, PutSale, Sale, Sales, UseVoucher,
+    self, Answer, Command, CommandKind, Item, ItemCounts, ItemWithCounts, Order, PlaceOrder, PutSale, Sale,
+    SaleBusiness, UseVoucher,
 };
-use domain::secret::Secret;
+use domain::secret::HashedAndEncryptedSecret;
 use domain::triggers::{self, Purpose};
-use domain::{BusinessCommand, CommandOutcome, Domains, Kind as Asked, Refusal, Reply};
+use domain::{BusinessCommand, CommandKind as Asked, CommandOutcome, Domains, Refusal, Reply};
 use prost::Message;
-use scheduler::command::{Command as Stored, Complete, Entry, Fail, Kind as Proposed};
+use scheduler::command::{Command as Stored, CommandKind as Proposed, Complete, Entry, Fail};
 use scheduler::machine::{FEATURE_LEVEL, Halt, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply as Replied;
@@ -65,18 +66,19 @@ impl World {
     }
 
     pub fn put(&mut self, items: Vec<Item>) -> Result<CommandOutcome<Answer>, Refusal> {
-        self.ask(Kind::Put(PutSale { sale: Some(spring()), items, ..Default::default() }))
+        self.ask(CommandKind::Put(PutSale { sale: Some(spring()), items, ..Default::default() }))
     }
 
     /// Applies a command of sales in an entry of its own, at the current time.
-    pub fn ask(&mut self, kind: Kind) -> Result<CommandOutcome<Answer>, Refusal> {
+    pub fn ask(&mut self, kind: CommandKind) -> Result<CommandOutcome<Answer>, Refusal> {
         self.entry(vec![kind]).expect("no entry of these tests halts").remove(0)
     }
 
-    pub fn entry(&mut self, kinds: Vec<Kind>) -> Result<Vec<Result<CommandOutcome<Answer>, Refusal>>, Halt> {
-        let own = |kind| business(Asked::Business(BusinessCommand::wrap::<Sales>(&Command { kind: Some(kind) })));
+    pub fn entry(&mut self, kinds: Vec<CommandKind>) -> Result<Vec<Result<CommandOutcome<Answer>, Refusal>>, Halt> {
+        let own =
+            |kind| business(Asked::Business(BusinessCommand::wrap::<SaleBusiness>(&Command { kind: Some(kind) })));
         let replies = self.apply(kinds.into_iter().map(own).collect())?;
-        let answer = |reply: Reply| reply.decode_business_answer::<Sales>().expect("an answer");
+        let answer = |reply: Reply| reply.decode_business_answer::<SaleBusiness>().expect("an answer");
         Ok(replies.into_iter().map(|reply| decoded(reply).map(answer)).collect())
     }
 
@@ -97,16 +99,16 @@ impl World {
     /// Places an order with generated codes, as a node does.
     pub fn place(&mut self, mut order: PlaceOrder) -> Result<CommandOutcome<Answer>, Refusal> {
         order.codes = (0..order.units).map(|_| self.draw()).collect();
-        self.ask(Kind::PlaceOrder(order))
+        self.ask(CommandKind::PlaceOrder(order))
     }
 
-    pub fn draw(&mut self) -> Secret {
+    pub fn draw(&mut self) -> HashedAndEncryptedSecret {
         self.drawn += 1;
         let code = Bytes::copy_from_slice(&self.drawn.to_be_bytes());
-        Secret { hash: code.clone(), ciphertext: code }
+        HashedAndEncryptedSecret { hash: code.clone(), ciphertext: code }
     }
 
-    pub fn stocked(&self) -> Vec<ItemStock> {
+    pub fn stocked(&self) -> Vec<ItemWithCounts> {
         sale::get(&self.store, SHOP, "spring").expect("read").expect("there").items
     }
 
@@ -131,7 +133,7 @@ impl World {
             output: Default::default(),
         };
         let replies = self.apply(vec![Proposed::Complete(complete)]).expect("no entry of these tests halts");
-        assert!(matches!(replies[0], Replied::Decided(_)), "{replies:?}");
+        assert!(matches!(replies[0], Replied::OutcomeDecided(_)), "{replies:?}");
     }
 
     /// Fails a trigger permanently, which makes it a dead letter.
@@ -161,7 +163,7 @@ impl World {
     }
 
     pub fn put_sale(&mut self, sale: Sale, item: Item) -> Result<CommandOutcome<Answer>, Refusal> {
-        self.ask(Kind::Put(PutSale { sale: Some(sale), items: vec![item], ..Default::default() }))
+        self.ask(CommandKind::Put(PutSale { sale: Some(sale), items: vec![item], ..Default::default() }))
     }
 
     /// Returns the counters of the only item.
@@ -182,7 +184,7 @@ impl World {
 
     /// Returns the sold units of the only item.
     pub fn sold(&self) -> u32 {
-        self.stocked()[0].counts.as_ref().expect("counted").sold
+        self.stocked()[0].counts.as_ref().expect("counted").sold_units
     }
 }
 
@@ -192,11 +194,14 @@ pub fn placed(answered: &CommandOutcome<Answer>) -> &Order {
 }
 
 /// Returns a command that uses the first voucher of an order.
-pub fn using(order: &Order, request: u8) -> Kind {
+pub fn using(order: &Order, request: u8) -> CommandKind {
     let code = order.vouchers[0].code.as_ref().expect("a code").hash.clone();
     let request = if request == 0 { Bytes::new() } else { Bytes::from(vec![request; 16]) };
-    Kind::UseVoucher(UseVoucher {
-        code_hash: code, request_id: request, shop: "종로점".into(), ..Default::default()
+    CommandKind::UseVoucher(UseVoucher {
+        code_hash: code,
+        request_id: request,
+        shop: "종로점".into(),
+        ..Default::default()
     })
 }
 

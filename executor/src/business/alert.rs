@@ -45,7 +45,7 @@ impl SendAlert {
             Ok(alert) => alert,
             Err(error) => return Outcome::retry(format!("payload: expected JSON with a text: {error}")),
         };
-        let text = input::text::truncate(&input::text::normalize_line(&alert.text), TEXT_CHARS_MAX).to_owned();
+        let text = input::text::truncate(&input::text::normalize_single_line(&alert.text), TEXT_CHARS_MAX).to_owned();
         post(&self.0, &delivery, "the operators' channel", text).await
     }
 }
@@ -56,13 +56,13 @@ impl SendToSlackChannel {
             Ok(message) => message,
             Err(error) => return Outcome::retry(format!("payload: expected JSON with a channel and a text: {error}")),
         };
-        let text = input::text::normalize_lines(&text).replace(|c: char| c.is_control() && c != '\n', " ");
+        let text = input::text::normalize_multiline(&text).replace(|c: char| c.is_control() && c != '\n', " ");
         let length = text.chars().count();
         if !(1..=TEXT_CHARS_MAX).contains(&length) {
             return Outcome::fail(format!("payload.text: expected 1 to {TEXT_CHARS_MAX} characters, not {length}"));
         }
-        let channels = self.0.named_channels();
-        let requested_name = input::text::normalize_line(&channel).to_lowercase();
+        let channels = self.0.operator_channels_by_name();
+        let requested_name = input::text::normalize_single_line(&channel).to_lowercase();
         let Some((name, messenger)) = channels.get_key_value(requested_name.trim_start_matches('#')) else {
             // Retry, because another executor may have the channel, or this one after a reload. The error omits the
             // requested name, because a caller may have put a webhook's secret URL there.

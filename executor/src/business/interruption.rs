@@ -32,7 +32,7 @@ impl InterruptGuard {
 
     /// Records that the handler can stop from now on. It then reports `outcome`, or with `None` that it was
     /// interrupted.
-    pub(super) fn allow_stop(&self, outcome: Option<Outcome>) {
+    pub(super) fn allow_stop_with_outcome(&self, outcome: Option<Outcome>) {
         self.0.send_replace(CallState::Stoppable(outcome));
     }
 
@@ -66,7 +66,7 @@ impl InterruptGuard {
         match self.0.send_replace(CallState::Calling) {
             CallState::Stoppable(Some(outcome)) => Ok(outcome),
             CallState::Stoppable(None) | CallState::Calling => Ok(delivery
-                .outcome_if_interrupted(INTERRUPTED_REASON)
+                .outcome_if_shutting_down(INTERRUPTED_REASON)
                 .unwrap_or_else(|| Outcome::retry(INTERRUPTED_REASON))),
         }
     }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use proto::gift::v1::Channel;
 use tokio::time::Instant;
 
-use super::waiting_list::WaitingList;
+use super::postponing_limiter::PostponingLimiter;
 use crate::metrics;
 use crate::providers::address::Address;
 use crate::providers::message::{
@@ -37,7 +37,7 @@ pub(super) const ROUTABLE_KINDS: [&str; 3] = [ALERT_KIND, "attention", "terminal
 pub struct Messengers {
     by_channel: Arc<BTreeMap<Channel, Messenger>>,
     /// The further channels for operators, by name.
-    named_channels: Arc<BTreeMap<String, Messenger>>,
+    operator_channels_by_name: Arc<BTreeMap<String, Messenger>>,
     /// The channel for each of [`ROUTABLE_KINDS`]. Empty without named channels.
     routes: Arc<BTreeMap<&'static str, Messenger>>,
 }
@@ -52,7 +52,7 @@ pub(super) struct Messenger {
     rate_limiter: RateLimiter,
     last_success_at: Arc<Mutex<Option<Instant>>>,
     /// A limit on the handlers that this Slack channel may occupy, if it shares them with other channels.
-    waiting_list: Option<Arc<WaitingList>>,
+    postponing_limiter: Option<Arc<PostponingLimiter>>,
     /// The provider for messages that this one rejects because of its account.
     fallback: Option<Arc<Messenger>>,
 }
@@ -100,15 +100,15 @@ impl Messengers {
         routes: &BTreeMap<String, String>,
         rate_per_s: u32,
     ) -> Self {
-        let new_waiting_list = || Some(Arc::new(WaitingList::new(Duration::from_secs(1) / rate_per_s)));
+        let new_limiter = || Some(Arc::new(PostponingLimiter::new(Duration::from_secs(1) / rate_per_s)));
         let messenger = |slack: &Slack| Messenger {
-            waiting_list: new_waiting_list(),
+            postponing_limiter: new_limiter(),
             ..Messenger::new(slack.posting_body_only(), Some(rate_per_s), true)
         };
         let named_channels: BTreeMap<_, _> =
             webhooks.iter().map(|(name, slack)| (name.clone(), messenger(slack))).collect();
         let route = |kind: &'static str| {
-            let default_channel = self.for_sending(Channel::Operator)?.clone();
+            let default_channel = self.provider_for_sending(Channel::Operator)?.clone();
             let messenger = match routes.get(kind) {
                 Some(name) => Messenger {
                     provider: Arc::new(webhooks.get(name)?.clone()),
@@ -121,21 +121,21 @@ impl Messengers {
             // need none, because they have their own pool of handlers.
             Some((
                 kind,
-                Messenger { waiting_list: if kind == ALERT_KIND { None } else { new_waiting_list() }, ..messenger },
+                Messenger { postponing_limiter: if kind == ALERT_KIND { None } else { new_limiter() }, ..messenger },
             ))
         };
         let routes = Arc::new(ROUTABLE_KINDS.into_iter().filter_map(route).collect());
-        Messengers { named_channels: Arc::new(named_channels), routes, ..self }
+        Messengers { operator_channels_by_name: Arc::new(named_channels), routes, ..self }
     }
 
     /// Returns the named channels for operators.
-    pub(super) fn named_channels(&self) -> &BTreeMap<String, Messenger> {
-        &self.named_channels
+    pub(super) fn operator_channels_by_name(&self) -> &BTreeMap<String, Messenger> {
+        &self.operator_channels_by_name
     }
 
     /// Returns the provider for this kind of notification to operators.
     pub(super) fn for_operators(&self, kind: &str) -> Option<&Messenger> {
-        self.routes.get(kind).or(self.for_sending(Channel::Operator))
+        self.routes.get(kind).or(self.provider_for_sending(Channel::Operator))
     }
 
     /// Returns whether the set has no provider.
@@ -144,7 +144,7 @@ impl Messengers {
     }
 
     /// Returns the provider that sends on this channel.
-    pub(super) fn for_sending(&self, channel: Channel) -> Option<&Messenger> {
+    pub(super) fn provider_for_sending(&self, channel: Channel) -> Option<&Messenger> {
         self.provider_for_lookup(channel).filter(|messenger| messenger.can_send)
     }
 
@@ -154,8 +154,12 @@ impl Messengers {
     }
 
     /// Returns how many messages keep the providers of these channels busy, or `None` if they have none.
-    pub(super) fn concurrency(&self, channels: &[Channel]) -> Option<usize> {
-        channels.iter().filter_map(|channel| self.for_sending(*channel)).map(|messenger| messenger.concurrency).max()
+    pub(super) fn default_concurrency(&self, channels: &[Channel]) -> Option<usize> {
+        channels
+            .iter()
+            .filter_map(|channel| self.provider_for_sending(*channel))
+            .map(|messenger| messenger.concurrency)
+            .max()
     }
 }
 
@@ -171,7 +175,7 @@ impl Messenger {
             concurrency,
             rate_limiter,
             last_success_at: Arc::default(),
-            waiting_list: None,
+            postponing_limiter: None,
             fallback: None,
         }
     }
@@ -181,7 +185,7 @@ impl Messenger {
     }
 
     /// Returns whether the provider still deduplicates an idempotency key that was first used at this time.
-    pub(super) fn still_deduplicates(&self, first_used: SystemTime) -> bool {
+    pub(super) fn deduplicates_key_first_used_at(&self, first_used: SystemTime) -> bool {
         match self.provider.idempotency() {
             Idempotency::Honoured { within } => {
                 // If the local clock is behind the cluster's, the age counts as zero.
@@ -194,7 +198,7 @@ impl Messenger {
 
     /// Sends a message. `on_handover` is called just before the provider can accept it.
     pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
-        let _permit = match self.waiting_list.as_deref().map(WaitingList::acquire_or_postpone).transpose() {
+        let _permit = match self.postponing_limiter.as_deref().map(PostponingLimiter::acquire_or_postpone).transpose() {
             Ok(permit) => permit,
             Err(after) => return SendOutcome::throttled(Some(after), "earlier messages wait for this channel"),
         };

@@ -37,10 +37,10 @@ mod notify;
 // Checks that the server, and not a caller, created a trigger.
 mod origin;
 mod payment;
+mod postponing_limiter;
 mod recipient;
 mod report;
 mod texts;
-mod waiting_list;
 
 use std::time::Duration;
 
@@ -78,7 +78,7 @@ const PUSH_POOL_SIZE: usize = 256;
 /// The pool size of each topic of the operators' Slack channel, which takes one message a second.
 const OPERATOR_POOL_SIZE: usize = 4;
 /// The pool size of a topic that named channels share. It suffices even if all channels hang.
-const NAMED_CHANNEL_POOL_SIZE: usize = (messengers::NAMED_CHANNELS_MAX + 2) * waiting_list::HANDLERS_PER_LIST;
+const NAMED_CHANNEL_POOL_SIZE: usize = (messengers::NAMED_CHANNELS_MAX + 2) * postponing_limiter::HANDLERS_PER_LIMITER;
 /// The pool size of a topic whose channel has no provider. Its notifications go to their next channel.
 const POOL_SIZE_WITHOUT_PROVIDER: usize = 64;
 
@@ -139,7 +139,7 @@ impl Services {
                 .handler("operator.alert", alerts)
                 .built_in_pool(&["operator.alert"], concurrency.unwrap_or(OPERATOR_POOL_SIZE));
         }
-        if self.messengers.named_channels().is_empty() {
+        if self.messengers.operator_channels_by_name().is_empty() {
             return builder;
         }
         builder
@@ -151,7 +151,7 @@ impl Services {
     /// Adds the handler and the pool of one topic.
     fn add_topic(&self, builder: Builder, topic: &str, concurrency: Option<usize>) -> Builder {
         let Services { client, payments, messengers, templates, operators, settle } = self.clone();
-        let has_named_channels = topic == "notify.operator" && !messengers.named_channels().is_empty();
+        let has_named_channels = topic == "notify.operator" && !messengers.operator_channels_by_name().is_empty();
         let pool_size = match has_named_channels {
             // Each Slack channel may occupy a fixed number of handlers. In a smaller pool, one channel could occupy
             // them all, so `concurrency` is ignored.
@@ -184,7 +184,7 @@ impl Services {
 
     fn default_concurrency(&self, topic: &str) -> usize {
         let concurrency_of =
-            |channels: &[Channel]| self.messengers.concurrency(channels).unwrap_or(POOL_SIZE_WITHOUT_PROVIDER);
+            |channels: &[Channel]| self.messengers.default_concurrency(channels).unwrap_or(POOL_SIZE_WITHOUT_PROVIDER);
         match topic {
             "gift.find" | "notify.kakao" | "notify.sms" => concurrency_of(PHONE_CHANNELS),
             "notify.email" => concurrency_of(MAIL_CHANNELS),

@@ -18,7 +18,7 @@ const SNOOZE_MAX: Duration = Duration::from_secs(300);
 
 /// Accepts a trigger that the server created for a business. Snoozes any other trigger, so that it keeps its attempts
 /// and goes to the topic's next executor, which may be the one that it is meant for.
-pub(super) fn require_business_trigger(delivery: &Delivery) -> Result<(), Outcome> {
+pub(super) fn snooze_unless_business_trigger(delivery: &Delivery) -> Result<(), Outcome> {
     if BUSINESS_ID_PREFIXES.iter().any(|prefix| delivery.id().starts_with(prefix)) {
         return Ok(());
     }
@@ -27,9 +27,9 @@ pub(super) fn require_business_trigger(delivery: &Delivery) -> Result<(), Outcom
     if delivery.is_first() {
         tracing::warn!(topic, id = delivery.id(), "ignored a trigger that a caller scheduled on a built-in topic");
     }
-    let waited = delivery.fired().elapsed().unwrap_or_default();
+    let time_since_fired = delivery.fired().elapsed().unwrap_or_default();
     Err(delivery.snooze(
-        (waited / 10).clamp(SNOOZE_MIN, SNOOZE_MAX),
+        (time_since_fired / 10).clamp(SNOOZE_MIN, SNOOZE_MAX),
         format!("the built-in executor of {topic} ignores triggers that callers schedule: use another topic"),
     ))
 }

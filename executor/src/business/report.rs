@@ -10,13 +10,13 @@ use tonic::Code;
 use super::origin;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
-use crate::providers::throttling::{is_throttled, mark_throttled};
+use crate::providers::throttling::{is_throttling_error, with_throttled_prefix};
 
 /// The number of characters of an error that are reported. The server stores no more.
 const ERROR_CHARS_MAX: usize = 256;
 /// The attempt at which an executor that lacks the right provider gives a job up. Before that it asks for a retry, so
 /// that another executor can take the job. Retries rotate among the executors, and these attempts take half a minute.
-pub(super) const ATTEMPTS_WITHOUT_PROVIDER: u32 = 6;
+pub(super) const ATTEMPTS_WITHOUT_PROVIDER_MAX: u32 = 6;
 
 /// The limit of [`shortest_retry_delay`].
 const SHORTEST_RETRY_DELAY_CAP: Duration = Duration::from_secs(600);
@@ -53,7 +53,7 @@ reports! {
 
 /// Returns the payload of a trigger that the server created. A payload that cannot be decoded fails permanently.
 pub(super) fn decode_payload<M: Message + Default>(delivery: &Delivery) -> Result<M, Outcome> {
-    origin::require_business_trigger(delivery)?;
+    origin::snooze_unless_business_trigger(delivery)?;
     M::decode(delivery.payload().clone()).map_err(|error| {
         let name = std::any::type_name::<M>().rsplit("::").next().unwrap_or("message");
         Outcome::fail(format!("payload: expected an encoded {name}: {error}"))
@@ -66,18 +66,18 @@ pub(super) fn outcome_of_cluster_error(delivery: &Delivery, error: &Error) -> Ou
         // A retry would get the same error. An operator can fix any other error while the trigger waits, including a
         // node of another version or one without the gift settings.
         Some(Code::InvalidArgument | Code::NotFound) => Outcome::fail(error),
-        Some(Code::ResourceExhausted) => retry_or_throttle(delivery, error.retry_after(), mark_throttled(error)),
+        Some(Code::ResourceExhausted) => retry_or_throttle(delivery, error.retry_after(), with_throttled_prefix(error)),
         _ => retry_or_throttle(delivery, error.retry_after(), error.to_string()),
     }
 }
 
 /// Returns the outcome for a temporary failure: a retry, or a *throttle* if the error's text marks it as the other
-/// system's rate limit ([`is_throttled`]). Both run the job again later, but only the retry uses an attempt. `after` is
-/// the delay that the other system asks for, and can only lengthen the backoff.
+/// system's rate limit ([`is_throttling_error`]). Both run the job again later, but only the retry uses an attempt.
+/// `after` is the delay that the other system asks for, and can only lengthen the backoff.
 pub(super) fn retry_or_throttle(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(shortest_retry_delay(delivery));
     match after {
-        _ if is_throttled(&error) => delivery.throttled(Some(delay), error),
+        _ if is_throttling_error(&error) => delivery.throttled(Some(delay), error),
         Some(_) => delivery.retry_at_least(delay, error),
         None => Outcome::retry(error),
     }

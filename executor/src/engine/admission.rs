@@ -10,7 +10,7 @@ use proto::v1::Delivery;
 
 use super::held_work::Work;
 use super::prefetch::HANDLER_WAIT_MAX;
-use super::stopping::interruption_report;
+use super::stopping::interrupted_by_shutdown_outcome;
 use super::{Action, Engine, WorkId};
 
 /// The longest time that a job which runs alone waits for the results of earlier reports. A partition without a leader
@@ -21,7 +21,7 @@ impl Engine {
     /// Returns whether a new delivery must be released at once, because it would overtake released work of its shard.
     pub(super) fn would_overtake_released_work(&self, delivery: &Delivery) -> bool {
         let partition = &self.partitions[&delivery.partition];
-        partition.accepts_release && partition.outbox.has_earlier_release(delivery)
+        partition.server_takes_work_back && partition.outbox.has_earlier_release(delivery)
     }
 
     /// Starts handlers, and releases the work that cannot start soon.
@@ -32,16 +32,16 @@ impl Engine {
         if self.is_draining {
             self.release_unstarted(|_| true);
         }
-        if self.is_interrupted {
+        if self.has_aborted_all_handlers {
             self.run_alone_starts_by = None;
             for Work { delivery, .. } in self.held_work.take_unstarted(|_| true) {
-                let report = interruption_report();
+                let report = interrupted_by_shutdown_outcome();
                 self.record_incident_of_report(&delivery, &report);
                 self.partitions.entry(delivery.partition).or_default().queue_report(delivery, report);
             }
             return;
         }
-        for work in self.held_work.granted_claims() {
+        for work in self.held_work.offers_with_granted_claims() {
             self.start(now, work, actions);
         }
         self.held_work.block_starts_if_suspect_overdue(now);
@@ -82,11 +82,11 @@ impl Engine {
 
     /// Returns the time at which the oldest waiting work is released.
     pub(super) fn next_release_at(&self) -> Option<Duration> {
-        if !self.partitions.values().any(|partition| partition.accepts_release) {
+        if !self.partitions.values().any(|partition| partition.server_takes_work_back) {
             return None;
         }
         let mut waiting = self.held_work.waiting();
-        let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].accepts_release)?;
+        let (_, oldest) = waiting.find(|(_, work)| self.partitions[&work.delivery.partition].server_takes_work_back)?;
         Some(oldest.lease.received_at().saturating_add(HANDLER_WAIT_MAX))
     }
 
@@ -95,7 +95,7 @@ impl Engine {
     pub(super) fn grant_credit(&mut self, now: Duration, actions: &mut Vec<Action>) {
         self.partitions
             .values_mut()
-            .for_each(|partition| partition.credit_window.expire_loan(now, partition.accepts_release));
+            .for_each(|partition| partition.credit_window.expire_loan(now, partition.server_takes_work_back));
         if self.is_draining || self.held_work.is_reserved_for_one_job() {
             return self.prefetch.clear_timers();
         }
@@ -108,14 +108,14 @@ impl Engine {
         let mut loan_budget = usize::MAX;
         // Once work has waited too long and was released, ask only for as much as the handlers can start soon.
         if self.prefetch.is_throttled() {
-            let handler_demand = self.handler_demand();
+            let handler_demand = self.deliveries_needing_handlers();
             let open = self.partitions.iter_mut().filter(|(_, partition)| partition.has_adjustable_credit());
             let mut windows: Vec<_> =
                 open.map(|(partition_id, partition)| (*partition_id, &mut partition.credit_window)).collect();
             loan_budget = self.prefetch.distribute_credit(now, handler_demand, &self.settings, &mut windows);
         }
         for partition in self.partitions.values_mut().filter(|partition| partition.can_grant_credit()) {
-            if !self.prefetch.is_throttled() || !partition.accepts_release {
+            if !self.prefetch.is_throttled() || !partition.server_takes_work_back {
                 partition.credit_window.grant(now, partition.credit_window.withheld_credit());
             }
         }
@@ -138,7 +138,7 @@ impl Engine {
     }
 
     fn release_unstarted(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_takes_work_back;
         for work in self.held_work.take_unstarted(|work| can_release(work) && is_selected(&work.delivery)) {
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);
         }
@@ -146,7 +146,7 @@ impl Engine {
 
     /// Releases all waiting work, not only the oldest: a later job of a shard must not start before an earlier one.
     fn release_waiting(&mut self) {
-        let can_release = |work: &Work| self.partitions[&work.delivery.partition].accepts_release;
+        let can_release = |work: &Work| self.partitions[&work.delivery.partition].server_takes_work_back;
         for work in self.held_work.take_waiting(can_release) {
             self.prefetch.throttle();
             self.partitions.entry(work.delivery.partition).or_default().queue_release(work.delivery);

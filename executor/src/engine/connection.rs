@@ -149,7 +149,12 @@ impl LeaderConnection {
     }
 
     /// Returns the endpoint to dial, if a try is due and there is an endpoint to try.
-    pub fn dial(&mut self, now: Duration, stream: StreamId, fallback_addresses: &[String]) -> Option<String> {
+    pub fn start_dialing_if_due(
+        &mut self,
+        now: Duration,
+        stream: StreamId,
+        fallback_addresses: &[String],
+    ) -> Option<String> {
         let ConnectionState::Down { retry_at } = self.state else {
             return None;
         };
@@ -174,7 +179,7 @@ impl LeaderConnection {
         if let ConnectionState::Dialing { leader, welcome_deadline, .. } = &self.state {
             // A node that has died refuses connections at once. A blocked port costs a timeout for each try.
             let waited = WELCOME_WAIT_MAX.saturating_sub(welcome_deadline.saturating_sub(now));
-            let is_lasting_failure = waited > timeouts::CONNECT / 2
+            let is_lasting_failure = waited > timeouts::CONNECT_TIMEOUT / 2
                 || !self.address_choice.direct_has_worked
                 || self.consecutive_failures >= FAILURES_BEFORE_FALLBACK;
             self.address_choice.unreachable_address =
@@ -198,7 +203,7 @@ impl LeaderConnection {
     }
 
     /// Records that the stream has ended. The next one goes to `leader_hint`, or else waits for a lookup of the leader.
-    pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, random: u32) {
+    pub fn on_stream_lost(&mut self, now: Duration, leader_hint: Option<&str>, backoff_jitter: u32) {
         let term = self.leader.as_ref().map_or(0, |leader| leader.term);
         self.consecutive_failures += 1;
         if self.address_choice.is_fallback && matches!(self.state, ConnectionState::Dialing { .. }) {
@@ -209,7 +214,7 @@ impl LeaderConnection {
         let wait = if self.consecutive_failures == 1 {
             Duration::ZERO
         } else {
-            BACKOFF.delay(self.consecutive_failures - 1, random)
+            BACKOFF.delay(self.consecutive_failures - 1, backoff_jitter)
         };
         let down = ConnectionState::Down { retry_at: now.saturating_add(wait) };
         if let ConnectionState::Dialing { leader, .. } | ConnectionState::Up { leader, .. } =
@@ -273,7 +278,7 @@ mod tests {
     fn open_stream() -> LeaderConnection {
         let mut link = LeaderConnection::default();
         link.learn_leader("a", 3);
-        assert_eq!(link.dial(MS, 1, &[]).as_deref(), Some("a"));
+        assert_eq!(link.start_dialing_if_due(MS, 1, &[]).as_deref(), Some("a"));
         link.on_welcome();
         link
     }
@@ -293,14 +298,14 @@ mod tests {
         let mut link = open_stream();
         link.on_stream_lost(MS, None, 0);
         assert!(link.needs_leader_lookup());
-        assert_eq!(link.dial(MS, 2, &[]), None);
+        assert_eq!(link.start_dialing_if_due(MS, 2, &[]), None);
         let mut link = open_stream();
         link.on_stream_lost(MS, Some("b"), 0);
-        assert_eq!(link.dial(MS, 2, &[]).as_deref(), Some("b"));
+        assert_eq!(link.start_dialing_if_due(MS, 2, &[]).as_deref(), Some("b"));
         link.on_stream_lost(2 * MS, Some("a"), 0);
-        assert_eq!(link.dial(2 * MS, 3, &[]), None);
+        assert_eq!(link.start_dialing_if_due(2 * MS, 3, &[]), None);
         assert_eq!(link.wake_at(), Some(22 * MS));
-        assert_eq!(link.dial(22 * MS, 3, &[]).as_deref(), Some("a"));
+        assert_eq!(link.start_dialing_if_due(22 * MS, 3, &[]).as_deref(), Some("a"));
     }
 
     /// Fails if `learn_leader` keeps the backoff of the failed leader, which would slow down a failover.
@@ -311,20 +316,20 @@ mod tests {
             link.on_stream_lost(MS, None, 0);
             link.learn_leader("a", 3);
             let at = link.wake_at().expect("it waits");
-            assert_eq!(link.dial(at, 2, &[]).as_deref(), Some("a"));
+            assert_eq!(link.start_dialing_if_due(at, 2, &[]).as_deref(), Some("a"));
         }
         link.on_stream_lost(MS, None, 0);
         link.learn_leader("a", 3);
-        assert_eq!(link.dial(MS, 3, &[]), None);
+        assert_eq!(link.start_dialing_if_due(MS, 3, &[]), None);
         link.learn_leader("b", 4);
-        assert_eq!(link.dial(MS, 3, &[]).as_deref(), Some("b"));
+        assert_eq!(link.start_dialing_if_due(MS, 3, &[]).as_deref(), Some("b"));
     }
 
     #[test]
     fn a_stream_without_a_welcome_times_out() {
         let mut link = LeaderConnection::default();
         link.learn_leader("a", 3);
-        link.dial(MS, 1, &[]);
+        link.start_dialing_if_due(MS, 1, &[]);
         assert!(!link.is_welcome_overdue(4_000 * MS));
         assert!(link.is_welcome_overdue(4_001 * MS));
     }
@@ -334,10 +339,13 @@ mod tests {
         let nodes = ["https://a".to_owned(), "https://b".to_owned()];
         let mut link = open_stream();
         link.on_stream_lost(MS, Some("a"), 0);
-        assert_eq!(link.dial(MS, 2, &nodes).as_deref(), Some("a"));
-        link.on_no_response(timeouts::CONNECT);
-        link.on_stream_lost(timeouts::CONNECT, Some("a"), 0);
-        assert_eq!(link.dial(timeouts::CONNECT + BACKOFF.initial, 3, &nodes).as_deref(), Some("https://b"));
+        assert_eq!(link.start_dialing_if_due(MS, 2, &nodes).as_deref(), Some("a"));
+        link.on_no_response(timeouts::CONNECT_TIMEOUT);
+        link.on_stream_lost(timeouts::CONNECT_TIMEOUT, Some("a"), 0);
+        assert_eq!(
+            link.start_dialing_if_due(timeouts::CONNECT_TIMEOUT + BACKOFF.initial, 3, &nodes).as_deref(),
+            Some("https://b")
+        );
     }
 
     #[test]

@@ -22,8 +22,8 @@ const DELIVERIES_PER_HANDLER: usize = 2;
 impl Engine {
     /// Lends at most `budget` credit in total to the streams that have none left.
     pub(super) fn lend_credit(&mut self, now: Duration, budget: usize, actions: &mut Vec<Action>) {
-        let expected = self.partitions.values().map(|partition| partition.credit_window.outstanding_loan() as usize);
-        let held_or_expected = self.handler_demand() + expected.sum::<usize>();
+        let expected = self.partitions.values().map(|partition| partition.credit_window.unused_loan_credit() as usize);
+        let held_or_expected = self.deliveries_needing_handlers() + expected.sum::<usize>();
         let concurrency = self.settings.concurrency;
         // The hello, a stream's first message, must be able to list all leases after a reconnect.
         let max_in_flight = self.settings.max_in_flight.min(HELLO_LEASES_MAX as u32);
@@ -43,9 +43,9 @@ impl Engine {
         for (index, &partition_id) in busy.iter().enumerate() {
             let partition = self.partitions.entry(partition_id).or_default();
             let window = &mut partition.credit_window;
-            let mut loan = budget.div_ceil(busy.len() - index).min(window.loan_max() as usize);
+            let mut loan = budget.div_ceil(busy.len() - index).min(window.next_loan_max() as usize);
             // The server is older than 0.3.0, so the executor cannot give surplus work back.
-            if !partition.accepts_release {
+            if !partition.server_takes_work_back {
                 loan = loan.min(free_handlers).min(window.base_credit() as usize);
             }
             if loan == 0 {
@@ -55,7 +55,7 @@ impl Engine {
             free_handlers = free_handlers.saturating_sub(loan);
             self.next_partition_for_loan = partition_id.wrapping_add(1);
             let needed_max_in_flight = window.held_deliveries() + loan as u32;
-            if partition.accepts_release {
+            if partition.server_takes_work_back {
                 window.raise_max_in_flight(max_in_flight);
             }
             if needed_max_in_flight <= window.max_in_flight() {
@@ -64,7 +64,11 @@ impl Engine {
                 // Only a new stream can have a higher limit. The old one has no credit, so no delivery is in transit,
                 // and none is lost.
                 self.reopen_stream(now, partition_id, needed_max_in_flight, actions);
-                self.partitions.entry(partition_id).or_default().credit_window.reserve_loan(now, loan as u32);
+                self.partitions
+                    .entry(partition_id)
+                    .or_default()
+                    .credit_window
+                    .reserve_loan_while_connecting(now, loan as u32);
             }
         }
     }

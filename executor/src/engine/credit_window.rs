@@ -40,7 +40,7 @@ pub(super) struct CreditWindow {
     loan_expires_at: Option<Duration>,
     /// The limit of the next loan, if it is above `base_credit`. It doubles with each loan that is used up before it
     /// expires.
-    loan_max: u32,
+    next_loan_max: u32,
 }
 
 impl CreditWindow {
@@ -65,7 +65,7 @@ impl CreditWindow {
         self.held_deliveries = self.held_deliveries.saturating_add(1);
         self.last_active_at = now;
         if self.unused_credit == 0 && self.loan_expires_at.take().is_some() {
-            self.loan_max = self.loan_max().saturating_mul(2);
+            self.next_loan_max = self.next_loan_max().saturating_mul(2);
         }
     }
 
@@ -118,8 +118,8 @@ impl CreditWindow {
         self.base_credit
     }
 
-    pub fn loan_max(&self) -> u32 {
-        self.loan_max.max(self.base_credit)
+    pub fn next_loan_max(&self) -> u32 {
+        self.next_loan_max.max(self.base_credit)
     }
 
     /// Grants credit beyond the base credit.
@@ -129,7 +129,7 @@ impl CreditWindow {
     }
 
     /// Records the loan that the hello of a stream asks for, so that no other stream gets it before the welcome.
-    pub fn reserve_loan(&mut self, now: Duration, credit: u32) {
+    pub fn reserve_loan_while_connecting(&mut self, now: Duration, credit: u32) {
         self.unused_credit = credit;
         self.loan_expires_at = Some(now.saturating_add(LOAN_DURATION));
     }
@@ -143,7 +143,7 @@ impl CreditWindow {
     }
 
     /// Returns the deliveries that a current loan may still bring.
-    pub fn outstanding_loan(&self) -> u32 {
+    pub fn unused_loan_credit(&self) -> u32 {
         self.loan_expires_at.map_or(0, |_| self.unused_credit)
     }
 
@@ -156,7 +156,7 @@ impl CreditWindow {
         if self.loan_expires_at.take_if(|ends| *ends <= now).is_some() {
             let surplus = if can_withdraw { self.unused_credit.saturating_sub(self.base_credit) } else { 0 };
             self.unused_credit -= surplus;
-            self.loan_max = 0;
+            self.next_loan_max = 0;
             self.unsent_changes.withdrawn += surplus;
         }
     }

@@ -109,7 +109,7 @@ impl HeldWork {
     }
 
     /// Returns the work in `awaiting_earlier_handler` to the front of the queue.
-    pub fn requeue_after_handler_stopped(&mut self) {
+    pub fn requeue_work_awaiting_earlier_handler(&mut self) {
         self.awaiting_earlier_handler.drain(..).rev().for_each(|id| self.queue.push_front(id));
     }
 
@@ -126,7 +126,7 @@ impl HeldWork {
     }
 
     /// Returns the offers whose claims were granted.
-    pub fn granted_claims(&self) -> Vec<WorkId> {
+    pub fn offers_with_granted_claims(&self) -> Vec<WorkId> {
         self.pending_claims.iter().copied().filter(|id| !self.by_id[id].lease.is_claiming_offer()).collect()
     }
 
@@ -225,7 +225,7 @@ impl HeldWork {
     pub fn on_progress(&mut self, id: WorkId, progress: Progress) {
         if let Some(work) = self.by_id.get_mut(&id).filter(|work| work.progress.as_deref() != Some(&progress)) {
             work.progress = Some(Box::new(progress));
-            work.lease.on_progress();
+            work.lease.make_extension_due();
             self.update_timer(id);
         }
     }
@@ -236,7 +236,7 @@ impl HeldWork {
             work.lease.forget_pending_extension();
             // The stream's first message may have had no room for the progress, so send it again.
             if work.progress.is_some() {
-                work.lease.on_progress();
+                work.lease.make_extension_due();
             }
             self.update_timer(id);
         }
@@ -272,7 +272,7 @@ impl HeldWork {
         running
     }
 
-    pub fn has_partition(&self, partition: u32) -> bool {
+    pub fn has_work_in_partition(&self, partition: u32) -> bool {
         self.by_id.values().any(|work| work.delivery.partition == partition)
     }
 

@@ -14,7 +14,7 @@ pub(crate) enum Incident {
     /// The handler asked to get the work again later without using an attempt: it snoozed, or was throttled.
     Postponed { reason: String },
     /// The server does not accept the handler's output yet.
-    OutputDelayed { error: String },
+    OutputNotYetAccepted { error: String },
     /// A shutdown stopped the handler.
     Interrupted,
     /// The server took the lease away from a running handler.

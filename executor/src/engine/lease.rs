@@ -121,7 +121,7 @@ impl Lease {
     }
 
     /// Makes an extension due at once, or after the response to the pending one.
-    pub fn on_progress(&mut self) {
+    pub fn make_extension_due(&mut self) {
         self.progress_unsent = true;
     }
 

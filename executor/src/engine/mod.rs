@@ -64,8 +64,8 @@ use held_work::{HeldWork, LeaseTimer, Work};
 pub(crate) use incidents::Incident;
 use partition::{PartitionState, held_lease};
 use prefetch::PrefetchThrottle;
-pub(crate) use stopping::ABANDON_AFTER;
-use stopping::{StoppingHandlers, interruption_report};
+pub(crate) use stopping::ABORTED_HANDLER_WAIT_MAX;
+use stopping::{StoppingHandlers, interrupted_by_shutdown_outcome};
 pub use types::{Action, Event, Settings, Settled, StreamId, WorkId};
 
 /// The backoff of a report that got a transient error.
@@ -109,7 +109,7 @@ pub struct Engine {
     has_unknown_leader: bool,
     is_draining: bool,
     /// All running handlers have been aborted, and no further one starts.
-    is_interrupted: bool,
+    has_aborted_all_handlers: bool,
     is_drained: bool,
     random_state: u64,
 }
@@ -138,7 +138,7 @@ impl Engine {
             last_leader_lookup_at: None,
             has_unknown_leader: true,
             is_draining: false,
-            is_interrupted: false,
+            has_aborted_all_handlers: false,
             is_drained: false,
         }
     }
@@ -209,7 +209,8 @@ impl Engine {
     pub fn wake_at(&self) -> Option<Duration> {
         let partitions = self.partitions.iter().flat_map(|(partition_id, partition)| {
             // A report can be repeated only on an open stream.
-            let report_retry_at = partition.connection.established_stream().and_then(|_| partition.outbox.wake_at());
+            let report_retry_at =
+                partition.connection.established_stream().and_then(|_| partition.outbox.next_backoff_end());
             let connection_timer = partition.connection.wake_at().filter(|_| self.wants_stream(*partition_id));
             [
                 connection_timer,
@@ -292,7 +293,7 @@ impl Engine {
             return;
         };
         partition.connection.on_welcome();
-        partition.accepts_release = welcome.accepts_release;
+        partition.server_takes_work_back = welcome.accepts_release;
         if !welcome.accepts_release {
             // The leadership has moved to a node that is not upgraded yet, so the work has to run here after all.
             for delivery in partition.outbox.take_releases() {
@@ -371,7 +372,7 @@ impl Engine {
                 // `false` is the flag `not_started`: the handler has run.
                 partition.queue_lease_extension(held_lease(&delivery), false);
                 if is_first_failure && error.reason().is_some_and(|reason| reason.as_str() == "UPGRADE_UNFINISHED") {
-                    self.record_incident(&delivery, || Incident::OutputDelayed { error: error.to_string() });
+                    self.record_incident(&delivery, || Incident::OutputNotYetAccepted { error: error.to_string() });
                 }
             } else {
                 // Another attempt would repeat the work, and its output would be rejected again.
@@ -456,11 +457,13 @@ impl Engine {
                 LeaseTimer::Extend { not_started, .. } => {
                     partition.queue_lease_extension(work.to_held_lease(), not_started)
                 }
-                LeaseTimer::Expired(_) if !work.is_running() && partition.accepts_release => {
+                LeaseTimer::Expired(_) if !work.is_running() && partition.server_takes_work_back => {
                     partition.queue_release(work.delivery.clone());
                     self.held_work.remove(id);
                 }
-                LeaseTimer::Expired(_) if self.is_interrupted => self.finish_work(now, id, interruption_report()),
+                LeaseTimer::Expired(_) if self.has_aborted_all_handlers => {
+                    self.finish_work(now, id, interrupted_by_shutdown_outcome())
+                }
                 LeaseTimer::Expired(_) => {
                     let delivery = work.delivery.clone();
                     let error = work.lease.expiry_error();
@@ -474,7 +477,7 @@ impl Engine {
     }
 
     /// Returns the number of deliveries that occupy a handler or need one.
-    fn handler_demand(&self) -> usize {
+    fn deliveries_needing_handlers(&self) -> usize {
         // `suspect_partitions` has one item for each suspect.
         self.held_work.len() - self.held_work.suspect_partitions().len() + self.stopping_handlers.len()
     }

@@ -20,7 +20,7 @@ pub(super) const MESSAGE_BYTES_MAX: usize = 96 << 10;
 /// The reports of one partition.
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
-    next_sequence: u64,
+    last_sequence: u64,
     reports: BTreeMap<u64, Report>,
     /// The sequence number for each trigger id and generation.
     sequence_by_trigger: HashMap<(String, u64), u64>,
@@ -49,17 +49,17 @@ pub(super) struct Report {
 impl Outbox {
     /// Queues a report, and returns its sequence number.
     pub fn push(&mut self, delivery: Arc<Delivery>, outcome: delivery_outcome::Outcome) -> u64 {
-        self.next_sequence += 1;
-        self.sequence_by_trigger.insert((delivery.id.clone(), delivery.generation), self.next_sequence);
+        self.last_sequence += 1;
+        self.sequence_by_trigger.insert((delivery.id.clone(), delivery.generation), self.last_sequence);
         if matches!(outcome, delivery_outcome::Outcome::Release(_)) {
-            self.releases.insert(shard_position(&delivery), self.next_sequence);
+            self.releases.insert(shard_position(&delivery), self.last_sequence);
         } else if delivery.offer {
-            self.offer_reports.insert(self.next_sequence);
+            self.offer_reports.insert(self.last_sequence);
         }
         let report = Report { delivery, outcome, transient_errors: 0, retry_at: None };
-        self.reports.insert(self.next_sequence, report);
-        self.unsent.insert(self.next_sequence);
-        self.next_sequence
+        self.reports.insert(self.last_sequence, report);
+        self.unsent.insert(self.last_sequence);
+        self.last_sequence
     }
 
     pub fn is_empty(&self) -> bool {
@@ -125,7 +125,7 @@ impl Outbox {
     pub fn retract_successes_without_result(&mut self, is_selected: impl Fn(&Delivery) -> bool) {
         for report in self.reports.values_mut().filter(|report| is_selected(&report.delivery)) {
             if matches!(&report.outcome, delivery_outcome::Outcome::Success(success) if success.result.is_none()) {
-                report.outcome = super::stopping::interruption_report();
+                report.outcome = super::stopping::interrupted_by_shutdown_outcome();
             }
         }
     }
@@ -171,7 +171,7 @@ impl Outbox {
     }
 
     /// Returns the time at which the next backoff ends.
-    pub fn wake_at(&self) -> Option<Duration> {
+    pub fn next_backoff_end(&self) -> Option<Duration> {
         self.backing_off.first().map(|(until, _)| *until)
     }
 

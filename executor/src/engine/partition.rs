@@ -25,7 +25,7 @@ pub(super) struct PartitionState {
     pub outbox: Outbox,
     pub credit_window: CreditWindow,
     /// Whether the last server that sent a welcome accepts the outcomes `Release` and `Snooze`, which postpones a job.
-    pub accepts_release: bool,
+    pub server_takes_work_back: bool,
     /// The number of deliveries that were dropped without an accepted report. A leader may still count them as held,
     /// for example if a deposed leader declined to adopt them.
     pub unreported_drop_count: u64,
@@ -58,7 +58,7 @@ impl PartitionState {
 
     /// Returns whether credit can be granted now, to a server that can also take work back.
     pub fn has_adjustable_credit(&self) -> bool {
-        self.accepts_release && self.can_grant_credit()
+        self.server_takes_work_back && self.can_grant_credit()
     }
 
     pub fn queue_lease_extension(&mut self, lease: HeldLease, not_started: bool) {
@@ -73,8 +73,8 @@ impl PartitionState {
             return;
         };
         actions.push(Action::Send { stream, request: work_request_of(Message::Drain(Drain {})) });
-        self.drain_unconfirmed_until = self.accepts_release.then_some(until);
-        if self.accepts_release {
+        self.drain_unconfirmed_until = self.server_takes_work_back.then_some(until);
+        if self.server_takes_work_back {
             // A drain has no response. So send an empty lease extension too: its response arrives after all earlier
             // deliveries, and confirms the drain.
             actions.push(Action::Send { stream, request: work_request_of(Message::Extend(Extend::default())) });
@@ -89,7 +89,7 @@ impl PartitionState {
         };
         let mut send = |message| actions.push(Action::Send { stream, request: work_request_of(message) });
         loop {
-            let outcomes = self.outbox.take_unsent(now, self.accepts_release);
+            let outcomes = self.outbox.take_unsent(now, self.server_takes_work_back);
             if outcomes.is_empty() {
                 break;
             }
@@ -120,7 +120,7 @@ impl PartitionState {
     }
 
     /// Like `on_stream_lost`, for a stream that the executor replaces by another one to the same leader.
-    pub fn replace_stream(&mut self) {
+    pub fn reset_for_reconnect(&mut self) {
         self.connection.reset_for_reconnect();
         self.on_disconnect();
     }

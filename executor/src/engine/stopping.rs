@@ -2,7 +2,7 @@
 //!
 //! A handler may outlive its [`Action::Abort`]: it may block a thread, or its command may still be exiting. Until the
 //! engine's caller confirms its end, it counts towards the concurrency limit, and no other delivery of its trigger
-//! starts. After [`ABANDON_AFTER`] the engine abandons it, so that no capacity is lost for good.
+//! starts. After [`ABORTED_HANDLER_WAIT_MAX`] the engine abandons it, so that no capacity is lost for good.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::{Action, Engine, Incident, WorkId};
 use crate::outcome::{INTERRUPTED_REASON, SNOOZE_MIN, snooze_report};
 
 /// The longest wait for an aborted handler. It exceeds the time that a command has between SIGTERM and SIGKILL.
-pub(crate) const ABANDON_AFTER: Duration = Duration::from_secs(10);
+pub(crate) const ABORTED_HANDLER_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// The handlers that were aborted and may still be running.
 #[derive(Debug, Default)]
@@ -79,9 +79,9 @@ impl Engine {
         for (work, delivery) in &running {
             self.abort(now, *work, delivery, actions);
         }
-        self.is_interrupted = true;
+        self.has_aborted_all_handlers = true;
         if !self.confirms_aborts {
-            running.into_iter().for_each(|(work, _)| self.finish_work(now, work, interruption_report()));
+            running.into_iter().for_each(|(work, _)| self.finish_work(now, work, interrupted_by_shutdown_outcome()));
         }
     }
 
@@ -89,8 +89,8 @@ impl Engine {
     pub fn stopped(&mut self, now: Duration, work: WorkId) {
         if self.stopping_handlers.remove(work).is_some() {
             // Only interrupted work is still held. All other aborted work was reported or lost at its abort.
-            self.finish_work(now, work, interruption_report());
-            self.held_work.requeue_after_handler_stopped();
+            self.finish_work(now, work, interrupted_by_shutdown_outcome());
+            self.held_work.requeue_work_awaiting_earlier_handler();
         }
     }
 
@@ -102,12 +102,12 @@ impl Engine {
 
     /// Aborts a running handler, unless an interruption has already done so.
     pub(super) fn abort(&mut self, now: Duration, work: WorkId, delivery: &Arc<Delivery>, actions: &mut Vec<Action>) {
-        if self.is_interrupted {
+        if self.has_aborted_all_handlers {
             return;
         }
         actions.push(Action::Abort { work });
         if self.confirms_aborts {
-            self.stopping_handlers.insert(work, delivery.clone(), now.saturating_add(ABANDON_AFTER));
+            self.stopping_handlers.insert(work, delivery.clone(), now.saturating_add(ABORTED_HANDLER_WAIT_MAX));
         }
     }
 
@@ -124,6 +124,6 @@ impl Engine {
 }
 
 /// Returns the report of work that a shutdown has interrupted.
-pub(super) fn interruption_report() -> delivery_outcome::Outcome {
+pub(super) fn interrupted_by_shutdown_outcome() -> delivery_outcome::Outcome {
     snooze_report(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
 }

@@ -160,7 +160,7 @@ impl Engine {
     ) {
         let partition = self.partitions.entry(partition_id).or_default();
         let Some(stream) = partition.connection.established_stream() else { return };
-        partition.replace_stream();
+        partition.reset_for_reconnect();
         self.partition_by_stream.remove(&stream);
         actions.push(Action::HangUp { stream });
         self.dial(now, partition_id, max_in_flight, actions);
@@ -170,7 +170,7 @@ impl Engine {
         let stream = self.last_stream_id + 1;
         let base_credit = self.base_credit_per_stream();
         let partition = self.partitions.entry(partition_id).or_default();
-        let Some(endpoint) = partition.connection.dial(now, stream, &self.fallback_addresses) else {
+        let Some(endpoint) = partition.connection.start_dialing_if_due(now, stream, &self.fallback_addresses) else {
             self.has_unknown_leader |= partition.connection.needs_leader_lookup();
             return;
         };
@@ -241,6 +241,6 @@ impl Engine {
     /// A draining executor connects only to partitions where it has work or reports.
     pub(super) fn wants_stream(&self, partition_id: u32) -> bool {
         let has_reports = self.partitions.get(&partition_id).is_some_and(|partition| !partition.outbox.is_empty());
-        !self.is_draining || has_reports || self.held_work.has_partition(partition_id)
+        !self.is_draining || has_reports || self.held_work.has_work_in_partition(partition_id)
     }
 }

@@ -6,8 +6,8 @@ mod http;
 mod links;
 
 pub use exec::Exec;
+pub(crate) use http::{ErrorStatusSet, parse_signing_keys};
 pub use http::{HeaderError, Http, StatusError, UrlError};
-pub(crate) use http::{Statuses, parse_signing_keys};
 
 /// Formats a fencing token as `epoch.term.counter`. Tokens compare as tuples of these three numbers.
 pub(crate) fn format_fencing_token(token: proto::v1::FencingToken) -> String {

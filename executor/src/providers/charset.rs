@@ -26,7 +26,7 @@ const FIRST_VOWEL: u32 = 0x314F;
 
 /// Converts a text to the characters that carriers support. An unsupported character is replaced by a similar one (ä
 /// → a, 똠 → 또ㅁ, – → -), or removed if there is none, as for an emoji. The result may be empty.
-pub(crate) fn transliterate(text: &str) -> String {
+pub(crate) fn to_carrier_charset(text: &str) -> String {
     let mut output = String::with_capacity(text.len());
     let mut nothing_removed = true;
     // Compose first, because some devices write 가 as ㄱ and ㅏ.
@@ -149,7 +149,7 @@ mod tests {
             ("🎁", ""),
             ("", ""),
         ] {
-            assert_eq!(transliterate(text), expected, "{text}");
+            assert_eq!(to_carrier_charset(text), expected, "{text}");
         }
     }
 
@@ -163,14 +163,14 @@ mod tests {
     proptest! {
         #[test]
         fn the_result_is_supported_and_stable(text in "\\PC{0,40}") {
-            let once = transliterate(&text);
+            let once = to_carrier_charset(&text);
             prop_assert!(once.chars().all(is_supported), "{once}");
-            prop_assert_eq!(transliterate(&once), once);
+            prop_assert_eq!(to_carrier_charset(&once), once);
         }
 
         #[test]
         fn every_syllable_is_written(syllable in proptest::char::range('가', '힣')) {
-            prop_assert!(!transliterate(&syllable.to_string()).is_empty());
+            prop_assert!(!to_carrier_charset(&syllable.to_string()).is_empty());
         }
     }
 }

@@ -61,7 +61,7 @@ pub(crate) enum NoResponse {
     /// The request was certainly not sent: the name lookup, the connection or the TLS handshake failed.
     NotReached(String),
     /// The request may have arrived.
-    Unknown(String),
+    MayHaveArrived(String),
 }
 
 impl Endpoint {
@@ -103,7 +103,7 @@ impl Endpoint {
             Err(error) if error.is_connect() || error.is_builder() => {
                 Err(NoResponse::NotReached(self.describe_error(&error)))
             }
-            Err(error) => Err(NoResponse::Unknown(self.describe_error(&error))),
+            Err(error) => Err(NoResponse::MayHaveArrived(self.describe_error(&error))),
         }
     }
 
@@ -115,14 +115,16 @@ impl Endpoint {
             match response.chunk().await {
                 Ok(None) => return Ok(HttpResponse { status, retry_after, body }),
                 Ok(Some(chunk)) if body.len() + chunk.len() > RESPONSE_BYTES_MAX => {
-                    return Err(NoResponse::Unknown(format!(
+                    return Err(NoResponse::MayHaveArrived(format!(
                         "HTTP {status} with more than {RESPONSE_BYTES_MAX} bytes"
                     )));
                 }
                 Ok(Some(chunk)) => body.extend_from_slice(&chunk),
                 Err(error) => {
                     let problem = self.describe_error(&error);
-                    return Err(NoResponse::Unknown(format!("HTTP {status}, but the response was cut off: {problem}")));
+                    return Err(NoResponse::MayHaveArrived(format!(
+                        "HTTP {status}, but the response was cut off: {problem}"
+                    )));
                 }
             }
         }

@@ -18,7 +18,7 @@ use ring::digest;
 use tokio::time::Instant;
 
 use super::address::Address;
-use super::throttling::{is_throttled, mark_throttled};
+use super::throttling::{is_throttling_error, with_throttled_prefix};
 
 /// A provider that delivers messages on one channel.
 pub trait MessageProvider: Send + Sync + 'static {
@@ -296,12 +296,12 @@ impl SendOutcome {
     /// Returns [`Later`](Self::Later) for a call that exceeded the provider's rate limit, as after HTTP 429. Such a
     /// call does not count against the limit of attempts.
     pub fn throttled(after: Option<Duration>, error: impl Display) -> Self {
-        SendOutcome::Later { after, error: mark_throttled(error) }
+        SendOutcome::Later { after, error: with_throttled_prefix(error) }
     }
 
     /// Returns whether this outcome was created by [`throttled`](Self::throttled).
     pub fn is_throttled(&self) -> bool {
-        matches!(self, SendOutcome::Later { error, .. } if is_throttled(error))
+        matches!(self, SendOutcome::Later { error, .. } if is_throttling_error(error))
     }
 }
 

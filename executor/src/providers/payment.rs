@@ -34,7 +34,7 @@ use std::time::{Duration, SystemTime};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use super::throttling::is_throttled;
+use super::throttling::is_throttling_error;
 
 /// A provider that captures and refunds payments. Its methods never retry. If the future of a call is dropped, treat
 /// the outcome as `Unknown`.
@@ -70,7 +70,7 @@ pub trait PaymentProvider: Send + Sync + 'static {
     fn refund(&self, request: Cancel, tax_free_won: u64) -> BoxFuture<'static, RefundResponse> {
         let _ = tax_free_won;
         let response = |outcome: CancelOutcome| {
-            let is_stored = matches!(&outcome, CancelOutcome::Later { error, .. } if !is_throttled(error));
+            let is_stored = matches!(&outcome, CancelOutcome::Later { error, .. } if !is_throttling_error(error));
             RefundResponse::new(outcome, is_stored)
         };
         self.cancel(request).map(response).boxed()

@@ -115,7 +115,7 @@ impl Slack {
                 interpret_response(&response, message)
             }
             Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error: redact_url(error) },
-            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error: redact_url(error) },
+            Err(NoResponse::MayHaveArrived(error)) => SendOutcome::Unknown { error: redact_url(error) },
         }
     }
 }

@@ -6,11 +6,11 @@
 
 const PREFIX: &str = "throttled: ";
 
-pub(crate) fn mark_throttled(error: impl std::fmt::Display) -> String {
+pub(crate) fn with_throttled_prefix(error: impl std::fmt::Display) -> String {
     format!("{PREFIX}{error}")
 }
 
-pub(crate) fn is_throttled(error: &str) -> bool {
+pub(crate) fn is_throttling_error(error: &str) -> bool {
     error.starts_with(PREFIX)
 }
 

@@ -229,7 +229,7 @@ impl Driver {
     }
 
     /// Advances the engines that have had an event or a timer, and carries out their actions.
-    pub fn advance(&mut self) {
+    pub fn advance_engines(&mut self) {
         let now = self.started_at.elapsed();
         self.log.rotate_window_if_due(now);
         if self.flush_progress_at.take_if(|at| *at <= now).is_some() {
@@ -280,7 +280,7 @@ impl Driver {
             );
         }
         let missing = self.partitions_without_stream();
-        let trouble = match self.monitor.poll(self.started_at.elapsed(), missing.as_deref()) {
+        let trouble = match self.monitor.take_due_notice(self.started_at.elapsed(), missing.as_deref()) {
             None => return,
             Some(TroubleNotice::Trouble(trouble)) => {
                 tracing::warn!("{}", trouble.message);

@@ -153,7 +153,7 @@ impl JobEndSender {
 }
 
 impl JobHandle for JobEndSender {
-    fn is_draining(&self) -> bool {
+    fn is_shutting_down(&self) -> bool {
         self.shared.is_draining.load(Ordering::Relaxed)
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proto::v1::Delivery;
 
-use crate::engine::{ABANDON_AFTER, Incident};
+use crate::engine::{ABORTED_HANDLER_WAIT_MAX, Incident};
 
 /// The number of warnings in one [`WINDOW`]. An outage can fail thousands of jobs a second, and writing the log blocks
 /// the executor. Further lines have the level DEBUG, and one warning counts them.
@@ -49,12 +49,12 @@ impl JobLog {
                     id,
                     topic,
                     attempt,
-                    "abandoned a handler that still runs {ABANDON_AFTER:?} after it was stopped; its job may run again"
+                    "abandoned a handler that still runs {ABORTED_HANDLER_WAIT_MAX:?} after it was stopped; its job may run again"
                 );
             }
             Incident::Failed { error, is_permanent: false } => ("job failed", error.as_str()),
             Incident::Failed { error, is_permanent: true } => ("job failed permanently", error.as_str()),
-            Incident::OutputDelayed { error } => ("job is done, but its output has to wait", error.as_str()),
+            Incident::OutputNotYetAccepted { error } => ("job is done, but its output has to wait", error.as_str()),
             Incident::Interrupted => ("job interrupted", "the executor is shutting down"),
             Incident::LeaseLost => ("job stopped", "its lease is lost: it was aborted or dispatched again"),
         };

@@ -130,7 +130,7 @@ impl Executor {
             if shutdown_deadlines.as_mut().is_some_and(|deadline| deadline.take_due_interrupt(Instant::now())) {
                 driver.interrupt();
             }
-            driver.advance();
+            driver.advance_engines();
             let give_up_at = shutdown_deadlines
                 .as_mut()
                 .and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_running_handlers()));

@@ -16,7 +16,7 @@ use crate::identity::offline;
 use crate::store::GroupDir;
 use crate::types::{self, TypeConfig};
 use crate::wire::frame::Body;
-use crate::wire::{self, Malformed};
+use crate::wire::{self, MalformedField};
 
 /// Every target of this crate.
 pub const TARGETS: &[Target] = &[
@@ -42,7 +42,7 @@ pub const SMALL_FILES: Target = Target::new("raft-small-files", fuzz_small_file)
 /// Asserts that a valid message survives a round trip. Returns whether it is valid.
 fn assert_round_trip<M, T>(message: M) -> bool
 where
-    M: Clone + PartialEq + std::fmt::Debug + From<T> + TryInto<T, Error = Malformed>,
+    M: Clone + PartialEq + std::fmt::Debug + From<T> + TryInto<T, Error = MalformedField>,
 {
     let Ok(decoded) = message.try_into() else { return false };
     let written = M::from(decoded);
@@ -123,21 +123,21 @@ fn fuzz_small_file(input: &[u8]) -> bool {
         1 => {
             // `NODE` names the cluster and the node that own the directory.
             write_input_to("NODE");
-            let Ok(owner) = offline::read_owner(dir) else { return false };
+            let Ok(owner) = offline::read_node_file(dir) else { return false };
             let offline::DirectoryOwner { cluster, node, partitions } = &owner;
             assert!((1..=crate::types::PARTITIONS_MAX).contains(partitions));
             let text = format!("format 1\nnode {node}\npartitions {partitions}\ncluster {cluster}\n");
             let text = format!("{text}checksum {:08x}\n", crc32fast::hash(text.as_bytes()));
             write_atomically(dir, "NODE", text.as_bytes()).expect("a file can be written");
-            assert_eq!(offline::read_owner(dir), Ok(owner));
+            assert_eq!(offline::read_node_file(dir), Ok(owner));
             true
         }
         _ => {
             // `HEARD` lists the replicas that have contacted the node. A crash can leave its last line torn.
             write_input_to("HEARD");
-            let Ok(torn) = offline::check_heard_file(dir) else { return false };
+            let Ok(torn_line_bytes) = offline::check_heard_file(dir) else { return false };
             // An invalid UTF-8 byte becomes a three-byte replacement character.
-            assert!(torn <= text.len() * 3);
+            assert!(torn_line_bytes <= text.len() * 3);
             true
         }
     }

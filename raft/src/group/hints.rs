@@ -9,24 +9,24 @@ use std::time::Instant;
 use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
-use crate::group::placement::GroupView;
+use crate::group::placement::KnownLeaderAndMembers;
 use crate::replica::RunningReplica;
 use crate::status::{Health, Leadership};
 
 /// The newest hint about a group. Its membership is committed.
 pub(crate) struct LeaderHint {
-    view: GroupView,
+    view: KnownLeaderAndMembers,
     received_at: Instant,
 }
 
 impl GroupInner {
     /// Returns the newest hint, however old it is.
-    pub(crate) fn leader_hint(&self) -> Option<GroupView> {
+    pub(crate) fn leader_hint(&self) -> Option<KnownLeaderAndMembers> {
         self.leader_hint.lock().as_ref().map(|hint| hint.view.clone())
     }
 
     /// Returns the newest hint, unless its leader has stopped repeating it.
-    pub(crate) fn fresh_leader_hint(&self) -> Option<GroupView> {
+    pub(crate) fn fresh_leader_hint(&self) -> Option<KnownLeaderAndMembers> {
         let hint = self.leader_hint.lock();
         // A hint stays fresh for twice the longest election timeout.
         let fresh = hint.as_ref().filter(|hint| hint.received_at.elapsed() < self.timing.election_max * 2);
@@ -34,16 +34,16 @@ impl GroupInner {
     }
 
     /// Returns whether the partition is known to be on other nodes only.
-    pub(crate) fn is_remote(&self) -> bool {
+    pub(crate) fn is_only_on_other_nodes(&self) -> bool {
         self.health() == Health::NoReplica && self.leader_hint().is_some()
     }
 
     /// Stores a hint unless a newer one is known. If it shows that the local replica is no longer a member, marks that
     /// replica as removed.
-    pub(crate) fn record_leader_hint(&self, view: GroupView) {
+    pub(crate) fn record_leader_hint(&self, view: KnownLeaderAndMembers) {
         {
             let mut hint = self.leader_hint.lock();
-            let version = |view: &GroupView| (view.term, *view.membership.log_id());
+            let version = |view: &KnownLeaderAndMembers| (view.term, *view.membership.log_id());
             if hint.as_ref().is_some_and(|hint| version(&hint.view) > version(&view)) {
                 return;
             }
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn a_delayed_hint_does_not_overwrite_the_leader_of_a_new_replica() {
         let group = GroupInner::new(0, crate::Timing::default(), 1 << 20);
-        let leader = Leader { node: 1, endpoint: "client:1".into(), peer_endpoint: "peers:1".into() };
+        let leader = Leader { node: 1, client_endpoint: "client:1".into(), peer_endpoint: "peers:1".into() };
         let published = Leadership { term: 2, leader: Some(leader), we_lead: false };
         let expired = Leadership { leader: None, ..published.clone() };
         group.set_replica_and_health(None, Health::Running);

@@ -148,7 +148,8 @@ impl<M: StateMachine> Group<M> {
     }
 
     /// Returns where the replicas are, as far as this node knows, without asking another node. It may lag behind
-    /// [`Node::placement`](crate::Node::placement), and is `None` until this node has learned the members.
+    /// [`Node::fetch_placements`](crate::Node::fetch_placements), and is `None` until this node has learned the
+    /// members.
     pub fn placement(&self) -> Option<Placement> {
         self.inner.placement()
     }
@@ -158,7 +159,7 @@ impl<M: StateMachine> Group<M> {
     ///
     /// `we_lead` means that a majority elected this node. It may not have applied earlier leaders' entries yet, so pass
     /// a [`read_barrier`](Self::read_barrier) before acting on the state.
-    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+    pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.inner.leadership.subscribe()
     }
 
@@ -182,14 +183,14 @@ impl<M: StateMachine> Group<M> {
     /// Followers grant no votes for half of the longest election timeout. The leader relies on two thirds of that time,
     /// so their clocks may run up to 50% faster than its own.
     pub fn has_valid_lease(&self) -> bool {
-        self.inner.running_replica().is_ok_and(|replica| self.inner.lease(&replica).is_valid())
+        self.inner.running_replica().is_ok_and(|replica| self.inner.leader_lease(&replica).is_valid())
     }
 
     /// Returns the time since a majority last acknowledged this leader, measured from when the requests were sent.
     /// Returns `None` if this node does not lead or was never acknowledged.
     pub fn time_since_quorum_ack(&self) -> Option<Duration> {
         let replica = self.inner.running_replica().ok()?;
-        self.inner.lease(&replica).time_since_quorum_ack()
+        self.inner.leader_lease(&replica).time_since_quorum_ack()
     }
 
     /// Returns whether the group has a live leader: within the longest election timeout, either a majority acknowledged
@@ -203,8 +204,8 @@ impl<M: StateMachine> Group<M> {
     ///
     /// A replica catches up after it starts, and after it has fallen ten seconds behind. One that is still being filled
     /// does not count, nor does one whose group has no leader.
-    pub fn entries_behind(&self) -> Option<u64> {
-        self.inner.entries_behind()
+    pub fn entries_behind_if_catching_up(&self) -> Option<u64> {
+        self.inner.entries_behind_if_catching_up()
     }
 
     /// Returns the group's status for operators.
@@ -225,8 +226,8 @@ impl<M: StateMachine> Group<M> {
     ///
     /// Does nothing if this node does not lead in `term`. Fails with [`ChangeError::Unavailable`] if no replica runs
     /// here. The restart counts as a rebuild, and too many rebuilds in a short time end the process.
-    pub async fn end_term(&self, term: u64) -> Result<(), ChangeError> {
-        self.inner.end_term(term).await
+    pub async fn end_term_by_restart(&self, term: u64) -> Result<(), ChangeError> {
+        self.inner.end_term_by_restart(term).await
     }
 
     /// Halts the local replica because its rows cannot be read or decoded, so it must not serve reads or lead. The
@@ -248,7 +249,7 @@ pub(crate) struct GroupInner {
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) applied_index: watch::Sender<u64>,
     /// The number of times that the local replica was restarted within this process.
-    pub(crate) rebuilds: AtomicU64,
+    pub(crate) replica_restart_count: AtomicU64,
     /// The log entries that an operator has chosen to skip, and the entry on which the replica has halted.
     pub(crate) skipped_entries: Arc<SkippedEntries>,
     /// When this node last became the leader.
@@ -258,7 +259,7 @@ pub(crate) struct GroupInner {
     /// Held during a membership change.
     pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// Held from the creation of a replica until it is a member.
-    pub(crate) new_replica_lock: tokio::sync::Mutex<()>,
+    pub(crate) replica_joining_lock: tokio::sync::Mutex<()>,
     /// The leader's last announcement. It names the leader and the members while this node has no usable replica.
     pub(crate) leader_hint: Mutex<Option<LeaderHint>>,
 }
@@ -277,12 +278,12 @@ impl GroupInner {
             local_replica: RwLock::new(LocalReplicaState { replica: None, health: Health::NoReplica }),
             leadership: watch::Sender::default(),
             applied_index: watch::Sender::default(),
-            rebuilds: AtomicU64::new(0),
+            replica_restart_count: AtomicU64::new(0),
             skipped_entries: Arc::default(),
             leads_since: Mutex::new(Instant::now()),
             last_transfer_term: Arc::default(),
             membership_lock: tokio::sync::Mutex::default(),
-            new_replica_lock: tokio::sync::Mutex::default(),
+            replica_joining_lock: tokio::sync::Mutex::default(),
             leader_hint: Mutex::default(),
         }
     }
@@ -364,7 +365,7 @@ impl GroupInner {
         let replica = match self.running_replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ProposeError::ShuttingDown),
-            Err(_) if self.is_remote() => return Err(ProposeError::NotLeader { leader: self.leader() }),
+            Err(_) if self.is_only_on_other_nodes() => return Err(ProposeError::NotLeader { leader: self.leader() }),
             Err(reason) => return Err(ProposeError::Unavailable { reason }),
         };
         {
@@ -376,7 +377,7 @@ impl GroupInner {
         let (responder, outcome) = ProgressResponder::complete_only();
         let write = replica.raft.write(Payload(payload)).with_leader(CommittedLeaderId::new(term)).responder(responder);
         // All calls to the Raft core, openraft's main task, pass this gate, which closes before the core is stopped.
-        let sent = replica.core_gate.call(write.into_future()).await;
+        let sent = replica.core_shutdown_gate.run_unless_closed(write.into_future()).await;
         sent.map_err(|fatal| ProposeError::Unavailable { reason: fatal.to_string() })?;
         Ok(outcome)
     }
@@ -389,8 +390,8 @@ impl GroupInner {
         transfer::transfer_leadership(self, node).boxed()
     }
 
-    fn end_term(&self, term: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
-        transfer::end_term(self, term).boxed()
+    fn end_term_by_restart(&self, term: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+        transfer::end_term_by_restart(self, term).boxed()
     }
 
     fn halt<'a>(&'a self, reason: &'a str) -> BoxFuture<'a, ()> {
@@ -400,7 +401,7 @@ impl GroupInner {
             let reason = reason.to_owned();
             replica.rows.progress.record_failure(&ReplicaFailure::Halt(Halt { index, reason }));
             // The supervisor notices that the core ended and marks the group as halted.
-            replica.stop_core().await;
+            replica.stop_openraft_core().await;
         }
         .boxed()
     }
@@ -410,7 +411,7 @@ impl GroupInner {
         let replica = match self.running_replica() {
             Ok(replica) => replica,
             Err(_) if self.health() == Health::Stopped => return Err(ReadError::ShuttingDown),
-            Err(_) if self.is_remote() => return Err(ReadError::NotLeader { leader: self.leader() }),
+            Err(_) if self.is_only_on_other_nodes() => return Err(ReadError::NotLeader { leader: self.leader() }),
             Err(reason) => return Err(ReadError::Unavailable { reason }),
         };
         {
@@ -420,7 +421,10 @@ impl GroupInner {
             }
         }
         let timeout = self.timing.election_max * 2;
-        replica.read_barrier.wait(self.partition, self.lease(&replica), replica.core_gate.clone(), timeout).await
+        replica
+            .read_barrier
+            .wait(self.partition, self.leader_lease(&replica), replica.core_shutdown_gate.clone(), timeout)
+            .await
     }
 
     /// Returns openraft's metrics, or `None` if no replica runs.
@@ -436,7 +440,7 @@ impl GroupInner {
             .filter(|raft_metrics| is_elected_leader(raft_metrics) && raft_metrics.vote.leader_id.term >= term)
     }
 
-    pub(crate) fn lease(&self, replica: &RunningReplica) -> Lease {
+    pub(crate) fn leader_lease(&self, replica: &RunningReplica) -> Lease {
         Lease {
             raft: replica.raft.clone(),
             acks: replica.acks.clone(),
@@ -468,12 +472,12 @@ pub(crate) fn leadership_from_metrics(metrics: &openraft::metrics::RaftServerMet
 }
 
 /// Returns the replica and its metrics if this node leads the group.
-pub(crate) fn require_leader(
+pub(crate) fn require_leading_replica(
     group: &GroupInner,
 ) -> Result<(Arc<RunningReplica>, RaftMetrics<TypeConfig>), ChangeError> {
     let replica = match group.running_replica() {
         Ok(replica) => replica,
-        Err(_) if group.is_remote() => return Err(ChangeError::NotLeader { leader: group.leader() }),
+        Err(_) if group.is_only_on_other_nodes() => return Err(ChangeError::NotLeader { leader: group.leader() }),
         Err(reason) => return Err(ChangeError::Unavailable(reason)),
     };
     let raft_metrics = replica.raft_metrics();

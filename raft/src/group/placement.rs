@@ -10,7 +10,7 @@ use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
 use crate::types::{Leader, StoredMembership, node_of_replica};
-use crate::wire::{self, Malformed};
+use crate::wire::{self, MalformedField};
 
 /// The nodes that have a replica of one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,14 +34,14 @@ impl Placement {
 
 /// A group's leader and members, as one replica knows them.
 #[derive(Clone, Debug)]
-pub(crate) struct GroupView {
+pub(crate) struct KnownLeaderAndMembers {
     pub(crate) term: u64,
     /// The node that leads in `term`, or 0 if no leader is known.
     pub(crate) leader_node: u64,
     pub(crate) membership: Arc<StoredMembership>,
 }
 
-impl GroupView {
+impl KnownLeaderAndMembers {
     /// Returns the leader with its addresses.
     pub(crate) fn leader(&self) -> Option<Leader> {
         let mut members = self.membership.nodes().map(|(_, member)| member);
@@ -54,12 +54,12 @@ impl GroupView {
     }
 }
 
-impl TryFrom<wire::GroupView> for GroupView {
-    type Error = Malformed;
+impl TryFrom<wire::GroupView> for KnownLeaderAndMembers {
+    type Error = MalformedField;
 
-    fn try_from(view: wire::GroupView) -> Result<Self, Malformed> {
-        let membership = StoredMembership::try_from(view.membership.ok_or(Malformed("view.membership"))?)?;
-        Ok(GroupView { term: view.term, leader_node: view.leader, membership: Arc::new(membership) })
+    fn try_from(view: wire::GroupView) -> Result<Self, MalformedField> {
+        let membership = StoredMembership::try_from(view.membership.ok_or(MalformedField("view.membership"))?)?;
+        Ok(KnownLeaderAndMembers { term: view.term, leader_node: view.leader, membership: Arc::new(membership) })
     }
 }
 
@@ -76,19 +76,23 @@ impl GroupInner {
 
     /// Returns the best knowledge that this node has of the group's members.
     pub(crate) fn best_known_membership(&self) -> Option<Arc<StoredMembership>> {
-        let hinted = || self.leader_hint().map(|view| view.membership);
+        let announced_by_leader = || self.leader_hint().map(|view| view.membership);
         if self.has_usable_replica() {
-            self.local_replica_membership().or_else(hinted)
+            self.local_replica_membership().or_else(announced_by_leader)
         } else {
-            hinted().or_else(|| self.local_replica_membership())
+            announced_by_leader().or_else(|| self.local_replica_membership())
         }
     }
 
     /// Returns the best knowledge that this node has of the group's leader and members.
-    pub(crate) fn best_known_view(&self) -> Option<GroupView> {
+    pub(crate) fn best_known_view(&self) -> Option<KnownLeaderAndMembers> {
         let leadership = self.leadership.borrow().clone();
         let leader = leadership.leader.map_or(0, |leader| leader.node);
-        Some(GroupView { term: leadership.term, leader_node: leader, membership: self.best_known_membership()? })
+        Some(KnownLeaderAndMembers {
+            term: leadership.term,
+            leader_node: leader,
+            membership: self.best_known_membership()?,
+        })
     }
 
     /// See [`Group::placement`](crate::Group::placement).

@@ -14,7 +14,7 @@ impl GroupInner {
     pub(crate) fn time_without_quorum(&self) -> Option<Duration> {
         let replica = self.running_replica().ok().filter(|_| self.leadership.borrow().we_lead)?;
         let led_for = self.leads_since.lock().elapsed();
-        Some(self.lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
+        Some(self.leader_lease(&replica).time_since_quorum_ack().map_or(led_for, |since| since.min(led_for)))
     }
 
     /// See [`Group::has_live_leader`](crate::Group::has_live_leader).
@@ -27,10 +27,10 @@ impl GroupInner {
     }
 
     /// Returns the lag of the local replica, or `None` unless it is catching up. See
-    /// [`Group::entries_behind`](crate::Group::entries_behind).
-    pub(crate) fn entries_behind(&self) -> Option<u64> {
+    /// [`Group::entries_behind_if_catching_up`](crate::Group::entries_behind_if_catching_up).
+    pub(crate) fn entries_behind_if_catching_up(&self) -> Option<u64> {
         let applied = *self.applied_index.borrow();
-        self.running_replica().ok()?.entries_behind(applied, self.has_live_leader(), &self.timing)
+        self.running_replica().ok()?.entries_behind_if_catching_up(applied, self.has_live_leader(), &self.timing)
     }
 
     /// Returns whether the replica on this node leads with a majority, or has recent contact with a leader.
@@ -38,7 +38,7 @@ impl GroupInner {
         let Ok(replica) = self.running_replica() else { return false };
         let leadership = self.leadership.borrow().clone();
         let silence = match leadership {
-            Leadership { we_lead: true, .. } => self.lease(&replica).time_since_quorum_ack(),
+            Leadership { we_lead: true, .. } => self.leader_lease(&replica).time_since_quorum_ack(),
             // A candidate reports itself as the leader.
             Leadership { leader: Some(leader), term, .. } if leader.node != node_of_replica(replica.id) => {
                 replica.leader_contact.time_since_last_message(term)
@@ -61,13 +61,13 @@ impl GroupInner {
             last_index: 0,
             committed_index: 0,
             applied_index,
-            entries_behind: self.entries_behind(),
+            entries_behind_if_catching_up: self.entries_behind_if_catching_up(),
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,
             replicas: Vec::new(),
             // How often the replica was reopened after its Raft task died.
-            rebuilds: self.rebuilds.load(Ordering::Relaxed),
+            replica_restart_count: self.replica_restart_count.load(Ordering::Relaxed),
         };
         let Ok(replica) = self.running_replica() else {
             return status;
@@ -86,7 +86,7 @@ impl GroupInner {
             let silence = since_last_reply(&raft_metrics, *id).unwrap_or_else(|| self.leads_since.lock().elapsed());
             status.replicas.push(ReplicaStatus {
                 node: member.node,
-                endpoint: member.endpoint.clone(),
+                endpoint: member.client_endpoint.clone(),
                 peer_endpoint: member.peer_endpoint.clone(),
                 is_voter: membership.voter_ids().any(|voter| voter == *id),
                 matched_index: if is_local { raft_metrics.last_log_index } else { matched_index(&raft_metrics, *id) },
@@ -102,7 +102,7 @@ impl GroupInner {
     pub(crate) fn snapshot_copies(&self) -> Vec<CopyStatus> {
         let Ok(replica) = self.running_replica() else { return Vec::new() };
         let raft_metrics = replica.raft_metrics();
-        let mut copies = replica.outgoing_copies.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
+        let mut copies = replica.replicas_being_filled.status(Instant::now(), |id| has_caught_up(&raft_metrics, id));
         let is_member = |node: u64| raft_metrics.membership_config.nodes().any(|(id, _)| node_of_replica(*id) == node);
         copies.retain(|copy| is_elected_leader(&raft_metrics) && is_member(copy.node));
         copies

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, has_replied_recently, require_leader};
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
 use crate::metrics;
 use crate::types::{Member, TypeConfig, is_elected_leader, matched_index};
 
@@ -13,7 +13,10 @@ use crate::types::{Member, TypeConfig, is_elected_leader, matched_index};
 const LAG_MAX: u64 = 16;
 
 /// Returns the followers that could take over at once, each with its lag, smallest lag first.
-pub(crate) fn transfer_candidates(group: &GroupInner, raft_metrics: &RaftMetrics<TypeConfig>) -> Vec<(u64, Member)> {
+pub(crate) fn transfer_candidates_by_lag(
+    group: &GroupInner,
+    raft_metrics: &RaftMetrics<TypeConfig>,
+) -> Vec<(u64, Member)> {
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         // Do not transfer during a membership change.
@@ -32,7 +35,7 @@ pub(crate) fn transfer_candidates(group: &GroupInner, raft_metrics: &RaftMetrics
 
 /// Transfers leadership to the replica on node `to` and waits until it leads.
 pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = require_leader(group)?;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     let membership = raft_metrics.membership_config.membership();
     let target = membership.voter_ids().find(|id| {
         let member = membership.get_node(id);
@@ -42,37 +45,37 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
     if target == raft_metrics.id {
         return Ok(());
     }
-    if !transfer_candidates(group, &raft_metrics).iter().any(|(_, member)| member.node == to) {
+    if !transfer_candidates_by_lag(group, &raft_metrics).iter().any(|(_, member)| member.node == to) {
         return Err(ChangeError::Refused(format!(
             "node {to} is not ready to lead: it is more than {LAG_MAX} entries behind, does not respond, or is still becoming a voter"
         )));
     }
     group.last_transfer_term.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
     // `trigger()` is openraft's handle for manual actions, and has nothing to do with the scheduler's triggers.
-    let started = replica.core_gate.call(replica.raft.trigger().transfer_leader(target)).await;
+    let started = replica.core_shutdown_gate.run_unless_closed(replica.raft.trigger().transfer_leader(target)).await;
     started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
-    let limit = group.timing.election_max * 2;
+    let transfer_timeout = group.timing.election_max * 2;
     let target_leads = leadership.wait_for(|current| current.leader.as_ref().is_some_and(|leader| leader.node == to));
-    let has_succeeded = tokio::time::timeout(limit, target_leads).await.is_ok_and(|outcome| outcome.is_ok());
+    let has_succeeded = tokio::time::timeout(transfer_timeout, target_leads).await.is_ok_and(|outcome| outcome.is_ok());
     metrics::count_leadership_transfer(group.partition, has_succeeded);
     if !has_succeeded {
         // openraft cannot cancel a transfer. The old leader accepts no writes and sends no heartbeats until the other
         // replicas elect a leader, which takes one election timeout.
-        return Err(ChangeError::TimedOut(format!("node {to} did not become the leader within {limit:?}")));
+        return Err(ChangeError::TimedOut(format!("node {to} did not become the leader within {transfer_timeout:?}")));
     }
     tracing::info!(partition = group.partition, node = to, "transferred leadership");
     Ok(())
 }
 
 /// Restarts the replica if it leads in `term`. openraft cannot step down, but a restarted replica is never the leader.
-pub(crate) async fn end_term(group: &GroupInner, term: u64) -> Result<(), ChangeError> {
+pub(crate) async fn end_term_by_restart(group: &GroupInner, term: u64) -> Result<(), ChangeError> {
     let replica = group.running_replica().map_err(ChangeError::Unavailable)?;
     let raft_metrics = replica.raft_metrics();
     if is_elected_leader(&raft_metrics) && raft_metrics.vote.leader_id.term == term {
         tracing::warn!(partition = group.partition, term, "restarting the replica to end its term");
         // The replica's supervisor task notices that openraft has stopped, and reopens the replica.
-        replica.stop_core().await;
+        replica.stop_openraft_core().await;
     }
     Ok(())
 }

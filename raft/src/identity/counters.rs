@@ -56,7 +56,7 @@ impl DirectoryCounters {
     }
 
     /// Merges the counters in a peer's headers. Release 0.4.0 sends none.
-    pub(crate) fn read_header(&self, headers: &MetadataMap) {
+    pub(crate) fn merge_from_header(&self, headers: &MetadataMap) {
         if let Some(theirs) = headers.get_bin(HEADER).and_then(|value| Counters::decode(value.to_bytes().ok()?).ok()) {
             self.merge(theirs);
         }
@@ -105,7 +105,7 @@ mod tests {
             let mut headers = MetadataMap::new();
             DirectoryCounters { latest: theirs.into(), ..Default::default() }.write_header(2, &mut headers);
             let known = DirectoryCounters { own_directory_id: own_key.into(), latest: counters(own_key, 5).into() };
-            known.read_header(&headers);
+            known.merge_from_header(&headers);
             assert_eq!(known.latest.lock().is_outdated, is_outdated, "{what}");
         }
     }

@@ -130,7 +130,7 @@ impl DataDirectory {
         }
         let io = |what: &'static str| move |e| Error::io(what, e);
         for partition in 0..self.partitions {
-            create_dir_durably(&self.state_dir(partition)).map_err(io("create the directory of a partition"))?;
+            create_dir_durably(&self.partition_dir(partition)).map_err(io("create the directory of a partition"))?;
         }
         write_atomically(&self.dir, NODE_FILE, text.as_bytes()).map_err(io("write NODE"))?;
         self.unwritten_node_file = None;
@@ -138,7 +138,7 @@ impl DataDirectory {
     }
 
     /// Returns the directory of a partition.
-    pub(crate) fn state_dir(&self, partition: u32) -> PathBuf {
+    pub(crate) fn partition_dir(&self, partition: u32) -> PathBuf {
         self.dir.join("state").join(partition.to_string())
     }
 
@@ -162,7 +162,7 @@ impl DataDirectory {
 
     /// Records durably that `replica` sent a message. Only the first call for a replica syncs. Fails with `WouldBlock`
     /// while an earlier record waits for the disk.
-    pub(crate) fn record_sender(&self, replica: u64) -> io::Result<()> {
+    pub(crate) fn record_sender_durably(&self, replica: u64) -> io::Result<()> {
         if self.has_heard_from_replica(replica) {
             return Ok(());
         }
@@ -257,7 +257,7 @@ pub(crate) mod offline {
     }
 
     /// Parses `NODE`.
-    pub(crate) fn read_owner(dir: &Path) -> Result<DirectoryOwner, String> {
+    pub(crate) fn read_node_file(dir: &Path) -> Result<DirectoryOwner, String> {
         let text =
             read_text_if_exists(&dir.join(NODE_FILE)).map_err(|e| e.to_string())?.ok_or("there is no file NODE")?;
         check_node_file(&text)?;
@@ -360,7 +360,7 @@ pub(crate) mod tests {
     fn every_flipped_bit_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let open = || open(dir.path(), ("berlin", 1, 4), &[]).map(drop);
-        self::open(dir.path(), ("berlin", 1, 4), &[]).unwrap().record_sender(12).unwrap();
+        self::open(dir.path(), ("berlin", 1, 4), &[]).unwrap().record_sender_durably(12).unwrap();
         for name in [NODE_FILE, HEARD_FILE] {
             let path = dir.path().join(name);
             let original = fs::read(&path).unwrap();
@@ -372,7 +372,7 @@ pub(crate) mod tests {
                     // A flip that destroys a line break or the checksum prefix must be rejected or leave the values
                     // unchanged.
                     if open().is_ok() {
-                        let node = offline::read_owner(dir.path());
+                        let node = offline::read_node_file(dir.path());
                         assert_eq!(
                             node.unwrap(),
                             offline::DirectoryOwner { cluster: "berlin".into(), node: 1, partitions: 4 }
@@ -417,7 +417,7 @@ pub(crate) mod tests {
     fn known_replicas_survive_a_restart_and_a_torn_line_is_dropped() {
         let dir = tempfile::tempdir().unwrap();
         let open = || DataDirectory::open(dir.path(), "berlin", 1, 4).unwrap();
-        open().record_sender(12).unwrap();
+        open().record_sender_durably(12).unwrap();
         fs::write(dir.path().join(HEARD_FILE), "12\n34").unwrap();
         let identity = open();
         assert!(
@@ -425,7 +425,7 @@ pub(crate) mod tests {
                 && !identity.has_heard_from_replica(3)
                 && !identity.has_heard_from_replica(34)
         );
-        identity.record_sender(56).unwrap();
+        identity.record_sender_durably(56).unwrap();
         drop(identity);
         assert!(open().has_heard_from_replica(56));
     }

@@ -46,13 +46,13 @@ pub enum RecordKind {
     /// The id of the group's last committed entry.
     Committed = 8,
     /// Removes everything of the group.
-    Forget = 9,
+    RemoveGroup = 9,
 }
 
 impl RecordKind {
     fn from_byte(byte: u8) -> Option<RecordKind> {
         use RecordKind::*;
-        [Batch, Header, Entry, Rewrite, Vote, Truncate, Purge, Committed, Forget]
+        [Batch, Header, Entry, Rewrite, Vote, Truncate, Purge, Committed, RemoveGroup]
             .into_iter()
             .find(|kind| *kind as u8 == byte)
     }
@@ -159,8 +159,8 @@ pub enum Record {
     Purge(LogId),
     /// [`RecordKind::Committed`].
     Committed(Option<LogId>),
-    /// [`RecordKind::Forget`].
-    Forget,
+    /// [`RecordKind::RemoveGroup`].
+    RemoveGroup,
 }
 
 impl Record {
@@ -177,7 +177,7 @@ impl Record {
             RecordKind::Truncate => decode_optional_log_id(body).map(Record::Truncate),
             RecordKind::Purge => decode_log_id(body).map(Record::Purge),
             RecordKind::Committed => decode_optional_log_id(body).map(Record::Committed),
-            RecordKind::Forget => Some(Record::Forget),
+            RecordKind::RemoveGroup => Some(Record::RemoveGroup),
         };
         record.ok_or_else(|| format!("{kind:?} record of {} bytes", body.len()))
     }

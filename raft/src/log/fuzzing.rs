@@ -72,7 +72,7 @@ pub(crate) struct ScriptSegment {
     pub(crate) header: Option<Vec<u8>>,
     /// Overrides the end of the previous segment in the preamble.
     #[prost(uint64, optional, tag = "3")]
-    pub(crate) previous_end: Option<u64>,
+    pub(crate) previous_segment_end: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -89,7 +89,7 @@ pub(crate) struct ScriptRecord {
 fn append_raw_record(buf: &mut Vec<u8>, checksum_seed: &Hasher, group_id: u32, kind: u8, body: &[u8]) {
     let start = buf.len();
     // Write the record with any valid kind, and then replace its kind byte and its checksum.
-    frame::append_record(buf, checksum_seed, group_id, RecordKind::Forget, |buf| buf.extend_from_slice(body));
+    frame::append_record(buf, checksum_seed, group_id, RecordKind::RemoveGroup, |buf| buf.extend_from_slice(body));
     buf[start + 12] = kind;
     let mut crc = checksum_seed.clone();
     crc.update(&buf[start + 4..]);
@@ -107,14 +107,14 @@ fn fuzz_segments(input: &[u8]) -> bool {
         let segment_number = number as u32 + 1;
         let (segment, header_end) = {
             let spare = dir.join("spare");
-            let file = disk.create(&spare, SEGMENT_BYTES).expect("a file in memory");
+            let file = disk.create_zero_filled(&spare, SEGMENT_BYTES).expect("a file in memory");
             let groups = replay.groups.iter().map(|(group_id, (marks, _))| (*group_id, marks));
             match Segment::create(
                 &disk,
                 dir,
                 (spare, file),
                 segment_number,
-                script_segment.previous_end.unwrap_or(end),
+                script_segment.previous_segment_end.unwrap_or(end),
                 groups,
             ) {
                 Ok(created) => created,
@@ -160,7 +160,8 @@ fn check_recovery(disk: &MemoryDisk, dir: &Path) -> bool {
     for (group_id, (marks, locations)) in &first.groups {
         for index in marks.first_index..marks.next_index() {
             let location = locations.get(index).expect("no entry is missing");
-            let segment = first.segments.iter().find(|segment| segment.seq == location.seq).expect("its segment");
+            let segment =
+                first.segments.iter().find(|segment| segment.seq == location.segment_seq).expect("its segment");
             let body = segment.read_record_body(*group_id, location).expect("an entry that was read once");
             if let Ok(entry) = frame::decode_entry(body) {
                 assert_eq!(entry.log_id.index, index);
@@ -234,7 +235,7 @@ fn not_found_error() -> io::Error {
 }
 
 impl LogIo for MemoryDisk {
-    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
+    fn create_zero_filled(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         self.put(path, vec![0; bytes as usize]);
         self.open(path)
     }
@@ -263,7 +264,7 @@ impl LogIo for MemoryDisk {
         Ok(self.0.lock().keys().filter_map(|path| path.file_name().map(PathBuf::from)).collect())
     }
 
-    fn lock(&self, _: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
+    fn try_lock_dir(&self, _: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
         Ok(Some(Box::new(())))
     }
 }
@@ -349,14 +350,14 @@ mod tests {
         let batch = |durable: u64| {
             record(frame::NO_GROUP, RecordKind::Batch, |buf| buf.extend_from_slice(&durable.to_le_bytes()))
         };
-        let of = |records: Vec<ScriptRecord>| ScriptSegment { records, header: None, previous_end: None };
+        let of = |records: Vec<ScriptRecord>| ScriptSegment { records, header: None, previous_segment_end: None };
         let first = of(vec![batch(0), entry(1, 0), entry(1, 1), entry(2, 7), entry(1, 2), batch(64), entry(1, 3)]);
         let second = of(vec![
             record(1, RecordKind::Truncate, |buf| frame::put_optional_log_id(buf, Some(&log_id(1, 2)))),
             entry(1, 3),
             record(1, RecordKind::Committed, |buf| frame::put_log_id(buf, &log_id(1, 3))),
             record(1, RecordKind::Purge, |buf| frame::put_log_id(buf, &log_id(1, 1))),
-            record(2, RecordKind::Forget, |_| ()),
+            record(2, RecordKind::RemoveGroup, |_| ()),
             record(2, RecordKind::Vote, |buf| buf.extend_from_slice(&[1; 17])),
         ]);
         let third = of(vec![record(1, RecordKind::Rewrite, |buf| {
@@ -376,7 +377,7 @@ mod tests {
         let marks = GroupMarks { last_log_id: Some(log_id(1, 1 << 40)), ..GroupMarks::default() };
         MarksRecord::encode_all([(1, &marks)].into_iter(), &mut header);
         let far = ScriptSegment { header: Some(header), ..ScriptSegment::default() };
-        let early = ScriptSegment { previous_end: Some(7), ..ScriptSegment::default() };
+        let early = ScriptSegment { previous_segment_end: Some(7), ..ScriptSegment::default() };
         for segments in [vec![far], vec![ScriptSegment::default(), early]] {
             let script = LogScript { segments, tail: Vec::new() };
             assert!(!SEGMENTS.check(&script.encode_to_vec()), "{script:?}");
@@ -389,7 +390,7 @@ mod tests {
         let disk = MemoryDisk::default();
         let dir = Path::new("log");
         let spare = dir.join("spare");
-        let space = disk.create(&spare, SEGMENT_BYTES).unwrap();
+        let space = disk.create_zero_filled(&spare, SEGMENT_BYTES).unwrap();
         let (segment, begin) = Segment::create(&disk, dir, (spare, space), 1, 0, std::iter::empty()).unwrap();
         let mut bytes = vec![0; begin as usize];
         segment.file.read_exact_at(&mut bytes, 0).unwrap();

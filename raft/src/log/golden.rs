@@ -52,7 +52,7 @@ fn records_are_read_and_written_the_same() {
                      body: &dyn Fn(&mut Vec<u8>)| {
         let mut current_bytes = Vec::new();
         frame::append_record(&mut current_bytes, &seed, group_id, kind, body);
-        let golden_bytes = golden.bytes(name, &current_bytes);
+        let golden_bytes = golden.assert_matches_and_read(name, &current_bytes);
         let frame = frame::parse(&golden_bytes, &seed).unwrap();
         assert_eq!((frame.group_id, frame.kind, frame.size()), (group_id, kind as u8, golden_bytes.len()), "{name}");
         if let Some(record) = record {
@@ -91,9 +91,9 @@ fn records_are_read_and_written_the_same() {
     check("committed", 5, RecordKind::Committed, Some(Record::Committed(Some(id))), &|buf| {
         frame::put_optional_log_id(buf, Some(&id));
     });
-    check("forget", 5, RecordKind::Forget, Some(Record::Forget), &|_| ());
+    check("forget", 5, RecordKind::RemoveGroup, Some(Record::RemoveGroup), &|_| ());
     // Asserts that every golden file of the folder was used.
-    golden.done();
+    golden.assert_all_files_used();
 }
 
 /// Fails if the segment preamble changes. The random nonce and the checksums that depend on it are masked.
@@ -102,7 +102,7 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     let mut golden = golden_folder("segment");
     let dir = tempfile::tempdir().unwrap();
     let spare = dir.path().join("spare-1");
-    let file = FileIo.create(&spare, 4_096).unwrap();
+    let file = FileIo.create_zero_filled(&spare, 4_096).unwrap();
     let groups = [(5, sample_marks())];
     let groups = groups.iter().map(|(group_id, marks)| (*group_id, marks));
     // Segment 3, whose predecessor ends at the offset 0x1234.
@@ -121,8 +121,8 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     whole.resize(4_096, 0);
     std::fs::write(dir.path().join(file_name(3)), &whole).unwrap();
     let segment = Segment::open(&FileIo, dir.path(), 3).unwrap();
-    assert_eq!((segment.seq, segment.file_bytes, segment.previous_end), (3, 4_096, 0x1234));
+    assert_eq!((segment.seq, segment.file_bytes, segment.previous_segment_end), (3, 4_096, 0x1234));
     let frame = frame::parse(&golden_bytes[PREAMBLE_BYTES as usize..], &segment.checksum_seed).unwrap();
     assert_eq!(Record::decode(&frame).unwrap(), Record::Header(vec![(5, sample_marks())]));
-    golden.done();
+    golden.assert_all_files_used();
 }

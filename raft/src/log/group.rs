@@ -69,7 +69,7 @@ impl EntryLocations {
     }
 
     /// Keeps only the entries `first..next`.
-    pub fn trim(&mut self, first: u64, next: u64) {
+    pub fn retain_range(&mut self, first: u64, next: u64) {
         while self.first_index < first {
             let Some(location) = self.by_index.pop_front() else { break };
             self.first_index += 1;
@@ -93,12 +93,14 @@ impl EntryLocations {
     pub fn in_segment(&self, seq: u32) -> Vec<(u64, RecordLocation)> {
         let count = self.usage_by_segment.get(&seq).map_or(0, |usage| usage.entries);
         let all = (self.first_index..).zip(self.by_index.iter().copied());
-        all.filter(|(_, location)| location.seq == seq).take(usize::try_from(count).unwrap_or(usize::MAX)).collect()
+        all.filter(|(_, location)| location.segment_seq == seq)
+            .take(usize::try_from(count).unwrap_or(usize::MAX))
+            .collect()
     }
 
     fn add_segment_usage(&mut self, location: RecordLocation) {
         if location != RecordLocation::UNWRITTEN {
-            let usage = self.usage_by_segment.entry(location.seq).or_default();
+            let usage = self.usage_by_segment.entry(location.segment_seq).or_default();
             usage.entries += 1;
             usage.bytes += u64::from(location.bytes);
         }
@@ -106,12 +108,12 @@ impl EntryLocations {
 
     fn subtract_segment_usage(&mut self, location: RecordLocation) {
         if location != RecordLocation::UNWRITTEN
-            && let Some(usage) = self.usage_by_segment.get_mut(&location.seq)
+            && let Some(usage) = self.usage_by_segment.get_mut(&location.segment_seq)
         {
             usage.entries -= 1;
             usage.bytes -= u64::from(location.bytes);
             if usage.entries == 0 {
-                self.usage_by_segment.remove(&location.seq);
+                self.usage_by_segment.remove(&location.segment_seq);
             }
         }
     }
@@ -150,7 +152,7 @@ impl GroupState {
     pub fn drop_removed_entries(&mut self) {
         let first = self.marks.first_index;
         let next = self.marks.next_index();
-        self.locations.trim(first, next);
+        self.locations.retain_range(first, next);
         while self.cache.front().is_some_and(|entry| entry.log_id.index < first) {
             self.evict_front();
         }
@@ -237,7 +239,7 @@ pub fn entry_bytes(entry: &Entry) -> usize {
         EntryPayload::Blank => 0,
         EntryPayload::Normal(payload) => payload.0.len(),
         EntryPayload::Membership(members) => {
-            members.nodes().map(|(_, member)| 64 + member.endpoint.len() + member.peer_endpoint.len()).sum()
+            members.nodes().map(|(_, member)| 64 + member.client_endpoint.len() + member.peer_endpoint.len()).sum()
         }
     };
     payload + 96
@@ -255,7 +257,7 @@ mod tests {
         let mut state = GroupState::default();
         let marks = GroupMarks { first_index: 1, last_log_id: Some(log_id(1, 3)), ..GroupMarks::default() };
         state.append(marks, (1..=3).map(|index| Entry { log_id: log_id(1, index), payload: EntryPayload::Blank }));
-        state.record_written(log_id(1, 1), RecordLocation { seq: 1, offset: 100, bytes: 30 });
+        state.record_written(log_id(1, 1), RecordLocation { segment_seq: 1, offset: 100, bytes: 30 });
         state
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 pub trait LogIo: fmt::Debug + Send + Sync + 'static {
     /// Creates a file of `bytes` zeros. Its blocks are allocated and written, so later data syncs write no metadata.
     /// The file is durable on return, except for its directory entry.
-    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>>;
+    fn create_zero_filled(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>>;
 
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>>;
@@ -30,7 +30,7 @@ pub trait LogIo: fmt::Debug + Send + Sync + 'static {
     fn list(&self, dir: &Path) -> io::Result<Vec<PathBuf>>;
 
     /// Locks the directory until the result is dropped. Returns `None` if another process holds the lock.
-    fn lock(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>>;
+    fn try_lock_dir(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>>;
 }
 
 /// An open file of a [`LogIo`].
@@ -56,7 +56,7 @@ pub struct FileIo;
 const ZEROS: &[u8] = &[0; 1 << 20];
 
 impl LogIo for FileIo {
-    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
+    fn create_zero_filled(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(path)?;
         // Sync every MiB. Otherwise the log's next sync could wait for 64 MiB of dirty pages.
         let mut offset = 0;
@@ -91,7 +91,7 @@ impl LogIo for FileIo {
         std::fs::read_dir(dir)?.map(|entry| entry.map(|e| e.file_name().into())).collect()
     }
 
-    fn lock(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
+    fn try_lock_dir(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(dir.join("LOCK"))?;
         match file.try_lock() {
             Ok(()) => Ok(Some(Box::new(file))),
@@ -120,13 +120,13 @@ impl LogFile for File {
 }
 
 /// A [`LogIo`] over the real files, which changes only how an open file behaves.
-pub trait WrapFiles: fmt::Debug + Send + Sync + 'static {
+pub trait FileWrappingIo: fmt::Debug + Send + Sync + 'static {
     fn wrap(&self, file: Box<dyn LogFile>) -> Box<dyn LogFile>;
 }
 
-impl<W: WrapFiles> LogIo for W {
-    fn create(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
-        Ok(self.wrap(FileIo.create(path, bytes)?))
+impl<W: FileWrappingIo> LogIo for W {
+    fn create_zero_filled(&self, path: &Path, bytes: u64) -> io::Result<Box<dyn LogFile>> {
+        Ok(self.wrap(FileIo.create_zero_filled(path, bytes)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn LogFile>> {
@@ -149,16 +149,16 @@ impl<W: WrapFiles> LogIo for W {
         FileIo.list(dir)
     }
 
-    fn lock(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
-        FileIo.lock(dir)
+    fn try_lock_dir(&self, dir: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
+        FileIo.try_lock_dir(dir)
     }
 }
 
 /// Adds this delay to every sync of a log file, to simulate a slow disk in benchmarks.
 #[derive(Debug)]
-pub struct SlowSync(pub Duration);
+pub struct SlowSyncIo(pub Duration);
 
-impl WrapFiles for SlowSync {
+impl FileWrappingIo for SlowSyncIo {
     fn wrap(&self, file: Box<dyn LogFile>) -> Box<dyn LogFile> {
         Box::new(SlowFile { inner: file, delay: self.0 })
     }

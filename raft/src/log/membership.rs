@@ -44,7 +44,7 @@ pub fn encode(membership: &Membership, buf: &mut Vec<u8>) {
     let replicas = membership.nodes().map(|(id, member)| StoredReplica {
         id: *id,
         node: member.node,
-        endpoint: member.endpoint.clone(),
+        endpoint: member.client_endpoint.clone(),
         peer_endpoint: member.peer_endpoint.clone(),
     });
     let record = MembershipRecord { voter_sets: configs, replicas: replicas.collect() };
@@ -58,7 +58,10 @@ pub fn decode(bytes: &[u8]) -> Result<Membership, String> {
     let configs: Vec<BTreeSet<u64>> =
         record.voter_sets.into_iter().map(|voters| voters.ids.into_iter().collect()).collect();
     let members = record.replicas.into_iter().map(|replica| {
-        (replica.id, Member { node: replica.node, endpoint: replica.endpoint, peer_endpoint: replica.peer_endpoint })
+        (
+            replica.id,
+            Member { node: replica.node, client_endpoint: replica.endpoint, peer_endpoint: replica.peer_endpoint },
+        )
     });
     Membership::new(configs, members.collect::<BTreeMap<_, _>>()).map_err(|e| format!("membership: {e}"))
 }
@@ -69,7 +72,8 @@ mod tests {
 
     #[test]
     fn joint_config_with_learner_survives() {
-        let member = |node: u64| Member { node, endpoint: format!("h{node}:1"), peer_endpoint: format!("h{node}:2") };
+        let member =
+            |node: u64| Member { node, client_endpoint: format!("h{node}:1"), peer_endpoint: format!("h{node}:2") };
         let configs = vec![BTreeSet::from([1 << 32 | 1, 2 << 32 | 1]), BTreeSet::from([2 << 32 | 1, 3 << 32 | 9])];
         let ids = [1 << 32 | 1, 2 << 32 | 1, 3 << 32 | 9, 4 << 32 | 1];
         let nodes: BTreeMap<u64, Member> = ids.into_iter().map(|id| (id, member(id >> 32))).collect();

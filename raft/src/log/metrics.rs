@@ -9,8 +9,8 @@ use metrics::{
 const SYNC_SECONDS: &str = "bosingak_log_sync_seconds";
 const BATCH_BYTES: &str = "bosingak_log_batch_bytes";
 const BATCH_REQUESTS: &str = "bosingak_log_batch_requests";
-const BYTES: &str = "bosingak_log_bytes_total";
-const REWRITTEN: &str = "bosingak_log_rewritten_bytes_total";
+const WRITTEN_BYTES: &str = "bosingak_log_bytes_total";
+const REWRITTEN_BYTES: &str = "bosingak_log_rewritten_bytes_total";
 const SEGMENTS: &str = "bosingak_log_segments";
 const CACHE_BYTES: &str = "bosingak_log_cache_bytes";
 
@@ -19,12 +19,12 @@ pub fn describe() {
     describe_histogram!(SYNC_SECONDS, Unit::Seconds, "How long one sync of the node's log took.");
     describe_histogram!(BATCH_BYTES, Unit::Bytes, "Bytes written to the log at once, for all groups together.");
     describe_histogram!(BATCH_REQUESTS, Unit::Count, "Requests served by one write of the log.");
-    describe_counter!(BYTES, Unit::Bytes, "Bytes written to the log.");
-    describe_counter!(REWRITTEN, Unit::Bytes, "Bytes copied from old log segments to free them.");
+    describe_counter!(WRITTEN_BYTES, Unit::Bytes, "Bytes written to the log.");
+    describe_counter!(REWRITTEN_BYTES, Unit::Bytes, "Bytes copied from old log segments to free them.");
     describe_gauge!(SEGMENTS, Unit::Count, "Segment files in the log.");
     describe_gauge!(CACHE_BYTES, Unit::Bytes, "Bytes of log entries cached in memory.");
     // Export these metrics before their first change.
-    counter!(REWRITTEN).increment(0);
+    counter!(REWRITTEN_BYTES).increment(0);
     gauge!(CACHE_BYTES).increment(0);
 }
 
@@ -40,7 +40,7 @@ impl WriteMetrics {
     pub(super) fn new() -> WriteMetrics {
         WriteMetrics {
             batch_bytes: histogram!(BATCH_BYTES),
-            bytes: counter!(BYTES),
+            bytes: counter!(WRITTEN_BYTES),
             batch_requests: histogram!(BATCH_REQUESTS),
             sync_seconds: histogram!(SYNC_SECONDS),
         }
@@ -61,7 +61,7 @@ impl WriteMetrics {
 }
 
 pub(super) fn count_rewritten_bytes(bytes: u64) {
-    counter!(REWRITTEN).increment(bytes);
+    counter!(REWRITTEN_BYTES).increment(bytes);
 }
 
 pub(super) fn set_segment_count(count: usize) {

@@ -91,7 +91,7 @@ use self::spare::SpareFiles;
 use self::writer::Writer;
 use crate::types::{Entry, LogId, Vote};
 
-pub use self::io::{FileIo, LogFile, LogIo, SlowSync, WrapFiles};
+pub use self::io::{FileIo, FileWrappingIo, LogFile, LogIo, SlowSyncIo};
 pub use self::store::GroupLog;
 pub use crate::error::log::Error;
 
@@ -193,7 +193,10 @@ impl Log {
         let io: Arc<dyn LogIo> = Arc::from(io);
         // Listing creates the directory if it does not exist.
         io.list(dir).map_err(Error::io("list", dir))?;
-        let lock = io.lock(dir).map_err(Error::io("lock", dir))?.ok_or_else(|| Error::InUse { dir: dir.to_owned() })?;
+        let lock = io
+            .try_lock_dir(dir)
+            .map_err(Error::io("lock", dir))?
+            .ok_or_else(|| Error::InUse { dir: dir.to_owned() })?;
 
         let recovered = recover::recover(&*io, dir, config.segment_bytes)?;
         let mut spares = SpareFiles::new(io.clone(), dir, config.segment_bytes, recovered.spare);

@@ -25,15 +25,15 @@ pub enum WriteOp {
     /// Save a vote, sync and reply.
     Vote(Vote, ReplySender),
     /// Drop the entries after this one, or all entries for `None`.
-    Truncate(Option<LogId>),
+    TruncateAfter(Option<LogId>),
     /// Drop entries up to this one.
     Purge(LogId),
     /// Save the id of the last committed entry together with the next write.
-    Committed(Option<LogId>),
+    SaveCommittedId(Option<LogId>),
     /// Drop the whole group, sync and reply.
-    Forget(ReplySender),
+    RemoveGroup(ReplySender),
     /// Sync all earlier requests and reply.
-    Barrier(ReplySender),
+    SyncBarrier(ReplySender),
     /// Begin a scrub: continue in the new file at this path, and reply. No earlier file is recycled after that.
     BeginScrub(PathBuf, ReplySender),
     /// Reply, and then copy some of the unpurged entries that precede the last [`WriteOp::BeginScrub`], so that their
@@ -60,7 +60,7 @@ impl WriteOp {
     /// Returns whether this should wake the writer. A new committed id alone does not, because after a crash the leader
     /// sends it again.
     fn is_urgent(&self) -> bool {
-        !matches!(self, WriteOp::Committed(_))
+        !matches!(self, WriteOp::SaveCommittedId(_))
     }
 
     /// Reports the error to the waiter, if there is one.
@@ -69,13 +69,13 @@ impl WriteOp {
         match self {
             WriteOp::Append(_, done) => done.io_completed(Err(error())),
             WriteOp::Vote(_, done)
-            | WriteOp::Forget(done)
-            | WriteOp::Barrier(done)
+            | WriteOp::RemoveGroup(done)
+            | WriteOp::SyncBarrier(done)
             | WriteOp::BeginScrub(_, done)
             | WriteOp::CopyForScrub(done) => {
                 drop(done.send(Err(error())));
             }
-            WriteOp::Truncate(_) | WriteOp::Purge(_) | WriteOp::Committed(_) => {}
+            WriteOp::TruncateAfter(_) | WriteOp::Purge(_) | WriteOp::SaveCommittedId(_) => {}
         }
     }
 }

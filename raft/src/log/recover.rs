@@ -48,14 +48,14 @@ pub fn recover(io: &dyn LogIo, dir: &Path, segment_bytes: u64) -> Result<Recover
     let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     let mut end = 0;
     for (at, segment) in segments.iter().enumerate() {
-        let recorded_end = segments.get(at + 1).map(|next| next.previous_end);
+        let recorded_end = segments.get(at + 1).map(|next| next.previous_segment_end);
         let content = replay.replay_segment(segment, recorded_end)?;
         if recorded_end.is_none() {
             repair_tail(segment, &content)?;
         }
         end = content.end_offset as u64;
     }
-    replay.check_complete()?;
+    replay.check_no_entry_missing()?;
     let spare = reuse_spares(io, dir, &names, segment_bytes)?;
     Ok(RecoveredLog { segments, end_offset: end, groups: replay.groups, spare })
 }
@@ -124,7 +124,7 @@ impl Replay {
     }
 
     /// Checks that every live entry was found.
-    pub fn check_complete(&self) -> Result<(), Error> {
+    pub fn check_no_entry_missing(&self) -> Result<(), Error> {
         for (group_id, (marks, locations)) in &self.groups {
             let missing = |i: &u64| locations.get(*i).is_none_or(|location| location == RecordLocation::UNWRITTEN);
             if let Some(index) = (marks.first_index..marks.next_index()).find(missing) {
@@ -158,7 +158,7 @@ impl Replay {
                 Err(_) if self.is_torn_end(segment, recorded_end, &bytes, at) => break,
                 Err(reason) => return corrupt(at, reason.to_owned()),
             };
-            let location = RecordLocation { seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
+            let location = RecordLocation { segment_seq: segment.seq, offset: at as u32, bytes: frame.size() as u32 };
             let is_header = at as u64 == PREAMBLE_BYTES;
             let record = Record::decode(&frame);
             if let Err(reason) =
@@ -190,11 +190,11 @@ impl Replay {
             Record::Header(groups) if is_header => return self.replay_header(groups),
             Record::Header(_) => return Err("unexpected header in the middle of the segment".to_owned()),
             _ if is_header => return Err("no header".to_owned()),
-            Record::Batch(before) => {
-                *durable = (*durable).max(before);
+            Record::Batch(durable_before_batch) => {
+                *durable = (*durable).max(durable_before_batch);
                 return Ok(());
             }
-            Record::Forget => {
+            Record::RemoveGroup => {
                 self.groups.remove(&group_id);
                 return Ok(());
             }
@@ -213,9 +213,9 @@ impl Replay {
             Record::Truncate(after) => marks.truncate(after),
             Record::Purge(upto) => marks.purge(upto),
             Record::Committed(id) => marks.committed = id,
-            Record::Batch(_) | Record::Header(_) | Record::Forget => unreachable!("answered above"),
+            Record::Batch(_) | Record::Header(_) | Record::RemoveGroup => unreachable!("answered above"),
         }
-        locations.trim(marks.first_index, marks.next_index());
+        locations.retain_range(marks.first_index, marks.next_index());
         Ok(())
     }
 

@@ -30,7 +30,7 @@ async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
     let path = shared.dir.join(format!("{SPARE_PREFIX}{:016x}", rand::random::<u64>()));
     let files = shared.io.clone();
     let bytes = shared.config.segment_bytes;
-    let create = move || match files.create(&path, bytes) {
+    let create = move || match files.create_zero_filled(&path, bytes) {
         Ok(_) => Ok(path),
         Err(error) => {
             let _ = files.remove(&path);
@@ -45,5 +45,5 @@ async fn scrub(shared: Arc<SharedLog>) -> io::Result<()> {
         tokio::time::sleep(COPY_PAUSE).await;
     }
     // The writer removes a segment from the list before it deletes the file, so wait for the last deletion.
-    shared.queue_and_wait(NO_GROUP, WriteOp::Barrier).await
+    shared.queue_and_wait(NO_GROUP, WriteOp::SyncBarrier).await
 }

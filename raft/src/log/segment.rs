@@ -23,7 +23,7 @@ use super::spare::SpareFile;
 use crate::error::log::Error;
 
 /// Newest format this program writes and reads.
-pub const FORMAT: u32 = 1;
+pub const FORMAT_VERSION: u32 = 1;
 /// Offset of the first record of a segment.
 pub const PREAMBLE_BYTES: u64 = 64;
 
@@ -33,7 +33,7 @@ const MAGIC: &[u8; 8] = b"bosinlog";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RecordLocation {
     /// Sequence number of the segment, or 0 if the record is not written yet.
-    pub seq: u32,
+    pub segment_seq: u32,
     /// Byte offset in the segment.
     pub offset: u32,
     /// Bytes of the whole record.
@@ -42,7 +42,7 @@ pub struct RecordLocation {
 
 impl RecordLocation {
     /// Not written yet.
-    pub const UNWRITTEN: RecordLocation = RecordLocation { seq: 0, offset: 0, bytes: 0 };
+    pub const UNWRITTEN: RecordLocation = RecordLocation { segment_seq: 0, offset: 0, bytes: 0 };
 }
 
 /// An open segment.
@@ -57,7 +57,7 @@ pub struct Segment {
     /// Size of the file, which never grows.
     pub file_bytes: u64,
     /// Offset at which the previous segment ends.
-    pub previous_end: u64,
+    pub previous_segment_end: u64,
 }
 
 pub fn file_name(seq: u32) -> String {
@@ -85,7 +85,7 @@ impl Segment {
         let bytes = file.size().map_err(Error::io("read size of", &spare))?;
         let mut buf = Vec::with_capacity(4096);
         buf.extend_from_slice(MAGIC);
-        buf.extend_from_slice(&FORMAT.to_le_bytes());
+        buf.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         buf.extend_from_slice(&seq.to_le_bytes());
         // The nonce. It makes the seed of the checksums unguessable, so that a payload cannot be made to look like a
         // record.
@@ -106,7 +106,10 @@ impl Segment {
         file.sync().map_err(Error::io("sync", &spare))?;
         io.rename(&spare, &path).map_err(Error::io("rename", &spare))?;
         io.sync_dir(dir).map_err(Error::io("sync", dir))?;
-        Ok((Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end }, buf.len() as u64))
+        Ok((
+            Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_segment_end: previous_end },
+            buf.len() as u64,
+        ))
     }
 
     /// Opens segment `seq` and checks its preamble.
@@ -127,8 +130,8 @@ impl Segment {
         let u64_at = |offset| frame::u64_at(&preamble, offset);
         // Before the checksum: a newer format may keep it elsewhere.
         let found = u32_at(8);
-        if found > FORMAT {
-            return Err(Error::NewerFormat { path, found, known: FORMAT });
+        if found > FORMAT_VERSION {
+            return Err(Error::NewerFormat { path, found, known: FORMAT_VERSION });
         }
         if crc32fast::hash(&preamble[..40]) != u32_at(40) {
             return Err(corrupt("wrong checksum in the preamble"));
@@ -141,7 +144,7 @@ impl Segment {
         }
         let seed = Hasher::new_with_initial(u32_at(40));
         let previous_end = u64_at(24);
-        Ok(Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_end })
+        Ok(Segment { seq, path, file, checksum_seed: seed, file_bytes: bytes, previous_segment_end: previous_end })
     }
 
     /// Reads the body of the record at `location`. Checks its checksum, and that it belongs to the group with id

@@ -62,7 +62,7 @@ impl SkippedEntries {
     }
 
     /// Replaces the skipped entries among these with Raft's blank entries.
-    pub(crate) fn blank_skipped<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
+    pub(crate) fn replace_skipped_with_blanks<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
         let state = self.0.lock();
         if state.digests_by_index.is_empty() {
             return;

@@ -51,14 +51,14 @@ impl SpareFiles {
 
     /// Starts to create the next file when a quarter of the segment is used, and stops waiting for a quiet log at half.
     /// Call it after each write.
-    pub fn prepare_next_if_due(&mut self, used: u64, size: u64) {
-        if used > size / 4 && self.ready.is_none() && self.task.is_none() {
+    pub fn prepare_next_if_due(&mut self, segment_used_bytes: u64, segment_bytes: u64) {
+        if segment_used_bytes > segment_bytes / 4 && self.ready.is_none() && self.task.is_none() {
             // If the thread cannot start, `take_or_create` creates the file.
             self.task = self.spawn_creation_thread().ok();
         }
         if let Some(task) = &self.task {
-            task.segment_used_bytes.store(used, Ordering::Relaxed);
-            if used > size / 2 {
+            task.segment_used_bytes.store(segment_used_bytes, Ordering::Relaxed);
+            if segment_used_bytes > segment_bytes / 2 {
                 let _ = task.create_now.try_send(());
             }
         }
@@ -73,7 +73,7 @@ impl SpareFiles {
         let used_bytes = used.clone();
         let create_file = move || {
             wait_until_quiet(|| used_bytes.load(Ordering::Relaxed), &create_now_signal)?;
-            io.create(&path, bytes).map(|file| (path, file))
+            io.create_zero_filled(&path, bytes).map(|file| (path, file))
         };
         let thread = std::thread::Builder::new().name("log-spare".to_owned()).spawn(create_file)?;
         Ok(SpareFileTask { thread, segment_used_bytes: used, create_now })
@@ -91,7 +91,7 @@ impl SpareFiles {
             }
         }
         let path = self.unused_path();
-        let file = self.io.create(&path, self.file_bytes).map_err(Error::io("create", &path))?;
+        let file = self.io.create_zero_filled(&path, self.file_bytes).map_err(Error::io("create", &path))?;
         Ok((path, file))
     }
 

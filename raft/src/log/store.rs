@@ -49,7 +49,7 @@ impl GroupLog {
 
     async fn read(&self, plan: ReadPlan) -> io::Result<Vec<Entry>> {
         let mut entries = plan.read().await?;
-        self.skipped.blank_skipped(&mut entries);
+        self.skipped.replace_skipped_with_blanks(&mut entries);
         Ok(entries)
     }
 
@@ -71,7 +71,7 @@ impl GroupLog {
     ///
     /// Call it between stopping a group and opening it again.
     pub async fn flush(&self) -> io::Result<()> {
-        self.shared.queue_and_wait(self.group_id, WriteOp::Barrier).await
+        self.shared.queue_and_wait(self.group_id, WriteOp::SyncBarrier).await
     }
 
     /// Durably deletes the group's entries and its vote. Use it only for a replica that has left this node permanently.
@@ -80,7 +80,7 @@ impl GroupLog {
         let (done, reply) = oneshot::channel();
         {
             let mut state = self.group.lock();
-            self.queue_write(WriteOp::Forget(done))?;
+            self.queue_write(WriteOp::RemoveGroup(done))?;
             *state = GroupState::default();
         }
         writer_result(reply.await)
@@ -117,7 +117,9 @@ impl GroupLog {
             }
             plan.locations.push(location);
             // The group is still locked, and the segment of a live entry always exists.
-            plan.segments.entry(location.seq).or_insert_with(|| self.shared.segments.lock()[&location.seq].clone());
+            plan.segments
+                .entry(location.segment_seq)
+                .or_insert_with(|| self.shared.segments.lock()[&location.segment_seq].clone());
         }
         for index in first_cached..end {
             let entry = state.cached_entry(index).expect("in memory from here on");
@@ -206,7 +208,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.queue_write(WriteOp::Committed(committed))?;
+        self.queue_write(WriteOp::SaveCommittedId(committed))?;
         state.marks.committed = committed;
         Ok(())
     }
@@ -242,7 +244,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> io::Result<()> {
         let mut state = self.group.lock();
-        self.queue_write(WriteOp::Truncate(last_log_id))?;
+        self.queue_write(WriteOp::TruncateAfter(last_log_id))?;
         state.marks.truncate(last_log_id);
         state.drop_removed_entries();
         Ok(())
@@ -275,7 +277,7 @@ impl ReadPlan {
         }
         let read = move || {
             let entries = (start..).zip(locations).map(|(index, location)| {
-                let segment = &segments[&location.seq];
+                let segment = &segments[&location.segment_seq];
                 let damaged = |message: String| {
                     let message = format!("{} at offset {}: {message}", segment.path.display(), location.offset);
                     io::Error::new(io::ErrorKind::InvalidData, message)
@@ -306,7 +308,7 @@ impl ReadPlan {
             }
             let part = parts.last_mut().expect("one was just begun");
             part.locations.push(location);
-            part.segments.entry(location.seq).or_insert_with(|| segments[&location.seq].clone());
+            part.segments.entry(location.segment_seq).or_insert_with(|| segments[&location.segment_seq].clone());
             part_bytes += location.bytes as usize;
         }
         (parts, cached)

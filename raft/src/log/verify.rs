@@ -59,7 +59,7 @@ impl OfflineLogReader {
         let missing = || io::Error::other("the entry is not in the log");
         let location =
             self.replay.groups.get(&group_id).and_then(|(_, locations)| locations.get(index)).ok_or_else(missing)?;
-        let segment = self.segments.iter().find(|segment| segment.seq == location.seq).ok_or_else(missing)?;
+        let segment = self.segments.iter().find(|segment| segment.seq == location.segment_seq).ok_or_else(missing)?;
         frame::decode_entry(segment.read_record_body(group_id, location)?).map_err(io::Error::other)
     }
 }
@@ -97,14 +97,14 @@ fn replay(dir: &Path, names: &[PathBuf], report: &mut LogReport) -> Result<Offli
     let mut replay = Replay::new(segments.iter().map(|segment| segment.file_bytes).sum());
     for (at, segment) in segments.iter().enumerate() {
         // The next segment records where this one ends. `None` means that this is the last segment.
-        let recorded_end = segments.get(at + 1).map(|next| next.previous_end);
+        let recorded_end = segments.get(at + 1).map(|next| next.previous_segment_end);
         let content = replay.replay_segment(segment, recorded_end)?;
         report.records += check_records(segment, &content.bytes[..content.end_offset])?;
         if recorded_end.is_none() && content.torn_bytes() > 0 {
             report.torn_write = Some((segment.path.clone(), content.end_offset as u64, content.torn_bytes() as u64));
         }
     }
-    replay.check_complete()?;
+    replay.check_no_entry_missing()?;
     Ok(OfflineLogReader { segments, replay })
 }
 
@@ -140,7 +140,7 @@ fn check_segments_separately(
         let is_last = position + 1 == segment_numbers.len();
         match segment {
             Ok(segment) => {
-                end_recorded_by_next = Some(segment.previous_end);
+                end_recorded_by_next = Some(segment.previous_segment_end);
                 if reported_path == Some(&segment.path) || (recorded_end.is_none() && !is_last) {
                     continue;
                 }
@@ -173,7 +173,7 @@ fn read_only_error<T>() -> io::Result<T> {
 }
 
 impl LogIo for ReadOnlyIo {
-    fn create(&self, _: &Path, _: u64) -> io::Result<Box<dyn LogFile>> {
+    fn create_zero_filled(&self, _: &Path, _: u64) -> io::Result<Box<dyn LogFile>> {
         read_only_error()
     }
 
@@ -197,7 +197,7 @@ impl LogIo for ReadOnlyIo {
         std::fs::read_dir(dir)?.map(|entry| entry.map(|e| e.file_name().into())).collect()
     }
 
-    fn lock(&self, _: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
+    fn try_lock_dir(&self, _: &Path) -> io::Result<Option<Box<dyn Any + Send + Sync>>> {
         read_only_error()
     }
 }

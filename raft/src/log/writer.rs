@@ -3,7 +3,7 @@
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 //!
 //! A *segment* is one file of the log, and a group's *marks* are its vote and log positions. An entry is *live* until
-//! its group purges or truncates it, or until `Forget` removes the whole group from the log.
+//! its group purges or truncates it, or until `RemoveGroup` removes the whole group from the log.
 //!
 //! ```text
 //! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments
@@ -133,9 +133,9 @@ impl Writer {
         if batch.iter().any(|request| matches!(request.op, WriteOp::Purge(_))) {
             crash::point("purge-written");
         }
-        let drops_entries = batch
-            .iter()
-            .any(|request| matches!(request.op, WriteOp::Purge(_) | WriteOp::Truncate(_) | WriteOp::Forget(_)));
+        let drops_entries = batch.iter().any(|request| {
+            matches!(request.op, WriteOp::Purge(_) | WriteOp::TruncateAfter(_) | WriteOp::RemoveGroup(_))
+        });
         let should_copy_for_scrub = batch.iter().any(|request| matches!(request.op, WriteOp::CopyForScrub(_)));
         reply_to_batch(batch);
         crash::point("log-told");
@@ -172,7 +172,7 @@ impl Writer {
                 self.has_unsynced_vote = true;
                 self.marks.entry(group_id).or_default().vote = Some(*vote);
             }
-            WriteOp::Truncate(after) => {
+            WriteOp::TruncateAfter(after) => {
                 self.encode_record(group_id, RecordKind::Truncate, &|buf| {
                     frame::put_optional_log_id(buf, after.as_ref())
                 })?;
@@ -182,14 +182,14 @@ impl Writer {
                 self.encode_record(group_id, RecordKind::Purge, &|buf| frame::put_log_id(buf, upto))?;
                 self.marks.entry(group_id).or_default().purge(*upto);
             }
-            WriteOp::Committed(id) => {
+            WriteOp::SaveCommittedId(id) => {
                 self.encode_record(group_id, RecordKind::Committed, &|buf| {
                     frame::put_optional_log_id(buf, id.as_ref())
                 })?;
                 self.marks.entry(group_id).or_default().committed = *id;
             }
-            WriteOp::Forget(_) => {
-                self.encode_record(group_id, RecordKind::Forget, &|_| {})?;
+            WriteOp::RemoveGroup(_) => {
+                self.encode_record(group_id, RecordKind::RemoveGroup, &|_| {})?;
                 self.marks.remove(&group_id);
             }
             WriteOp::BeginScrub(path, _) => {
@@ -199,9 +199,12 @@ impl Writer {
                 // Earlier segments may hold erased data, so their files must be deleted instead of recycled.
                 self.shared.first_recyclable_seq.store(self.segment.seq, Ordering::Relaxed);
             }
-            WriteOp::Barrier(_) | WriteOp::CopyForScrub(_) => {}
+            WriteOp::SyncBarrier(_) | WriteOp::CopyForScrub(_) => {}
         }
-        Ok(matches!(request.op, WriteOp::Append(..) | WriteOp::Vote(..) | WriteOp::Forget(_) | WriteOp::Barrier(_)))
+        Ok(matches!(
+            request.op,
+            WriteOp::Append(..) | WriteOp::Vote(..) | WriteOp::RemoveGroup(_) | WriteOp::SyncBarrier(_)
+        ))
     }
 
     /// Encodes a record and returns its future location. Starts a new segment if the current one is full.
@@ -222,7 +225,11 @@ impl Writer {
             if self.write_offset + self.buf.len() as u64 <= self.segment.file_bytes {
                 let offset = self.write_offset as usize + record_start;
                 let bytes = self.buf.len() - record_start;
-                return Ok(RecordLocation { seq: self.segment.seq, offset: offset as u32, bytes: bytes as u32 });
+                return Ok(RecordLocation {
+                    segment_seq: self.segment.seq,
+                    offset: offset as u32,
+                    bytes: bytes as u32,
+                });
             }
             self.buf.truncate(start);
             self.flush(Durability::Synced)?;
@@ -450,13 +457,13 @@ fn reply_to_batch(batch: &mut Vec<WriteRequest>) {
             WriteOp::Append(_, done @ IOFlushed::Notify(_)) => drop(appended.insert(request.group_id, done)),
             WriteOp::Append(_, done) => done.io_completed(Ok(())),
             WriteOp::Vote(_, done)
-            | WriteOp::Forget(done)
-            | WriteOp::Barrier(done)
+            | WriteOp::RemoveGroup(done)
+            | WriteOp::SyncBarrier(done)
             | WriteOp::BeginScrub(_, done)
             | WriteOp::CopyForScrub(done) => {
                 drop(done.send(Ok(())));
             }
-            WriteOp::Truncate(_) | WriteOp::Purge(_) | WriteOp::Committed(_) => {}
+            WriteOp::TruncateAfter(_) | WriteOp::Purge(_) | WriteOp::SaveCommittedId(_) => {}
         }
     }
     for done in appended.into_values() {

@@ -44,7 +44,7 @@ impl AnnouncedAddresses {
         }
         tracing::info!(
             node = current.node,
-            client = current.endpoint,
+            client = current.client_endpoint,
             peers = current.peer_endpoint,
             "a node has a new address"
         );
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     fn at(address: &str) -> Member {
-        Member { node: 2, endpoint: address.into(), peer_endpoint: address.into() }
+        Member { node: 2, client_endpoint: address.into(), peer_endpoint: address.into() }
     }
 
     /// Fails if an announcement applies forever: a node that was removed and added at another address would be

@@ -25,13 +25,13 @@ use super::link::{OnReply, PeerConnection, PeerLink, PeerLinks, PendingReply, Un
 use super::snapshot::SendError;
 use super::{APPEND_TIMEOUT, Host, TrafficLane};
 use crate::replica::adapter::SnapshotData;
-use crate::replica::copies::OutgoingCopies;
-use crate::replica::gate::CoreGate;
+use crate::replica::copies::ReplicasBeingFilled;
+use crate::replica::gate::CoreShutdownGate;
 use crate::types::{CommittedLeaderId, Member, TypeConfig, Vote};
 use crate::wire::frame::Body;
 use crate::wire::{EndSession, Frame, appended};
-use raft_tuning::commits::batch_commits;
-use raft_tuning::leadership::{FollowerAcks, LeaseClock, await_reply_or_heartbeat_ack};
+use raft_tuning::commits::delay_commit_index_until_beat;
+use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, await_reply_or_heartbeat_ack};
 
 type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, Member, SnapshotData>;
 
@@ -45,26 +45,26 @@ const COPY_PAUSED: &str = "the copy to this replica has failed, and will start a
 #[derive(Clone)]
 pub(crate) struct ClientFactory {
     pub(crate) host: Arc<dyn Host>,
-    pub(crate) links: Arc<PeerLinks>,
+    pub(crate) peer_connections: Arc<PeerLinks>,
     pub(crate) partition: u32,
     pub(crate) own_replica_id: u64,
     pub(crate) acks: Arc<FollowerAcks>,
-    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
+    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
     /// While set, no appends are sent. See [`elections`](crate::node::leaders::elections).
     pub(crate) appends_paused: Arc<AtomicBool>,
     /// Closed when this replica stops, so that nothing more is passed to openraft's core task.
-    pub(crate) core_gate: Arc<CoreGate>,
+    pub(crate) core_shutdown_gate: Arc<CoreShutdownGate>,
 }
 
 impl ClientFactory {
     fn client(&self, target: u64, node: &Member, lane: TrafficLane) -> ReplicaClient {
-        let address_version = self.links.announced_addresses.change_count();
-        let address = self.links.announced_addresses.resolve(node).peer_endpoint;
+        let address_version = self.peer_connections.announced_addresses.change_count();
+        let address = self.peer_connections.announced_addresses.resolve(node).peer_endpoint;
         ReplicaClient {
             factory: self.clone(),
             target_replica_id: target,
-            append_link: self.links.get(node.node, &address, lane),
-            control_link: self.links.get(node.node, &address, TrafficLane::Control),
+            append_link: self.peer_connections.get(node.node, &address, lane),
+            control_link: self.peer_connections.get(node.node, &address, TrafficLane::Control),
             address,
             target_member: node.clone(),
             lane,
@@ -119,15 +119,16 @@ fn network_error(what: impl ToString) -> RPCError<TypeConfig> {
 impl ReplicaClient {
     /// Switches to the target's new address if it has announced one.
     fn refresh_address(&mut self) {
-        let addresses = &self.factory.links.announced_addresses;
+        let addresses = &self.factory.peer_connections.announced_addresses;
         if addresses.change_count() == self.address_version {
             return;
         }
         self.address_version = addresses.change_count();
         let address = addresses.resolve(&self.target_member).peer_endpoint;
         if address != self.address {
-            self.append_link = self.factory.links.get(self.target_member.node, &address, self.lane);
-            self.control_link = self.factory.links.get(self.target_member.node, &address, TrafficLane::Control);
+            self.append_link = self.factory.peer_connections.get(self.target_member.node, &address, self.lane);
+            self.control_link =
+                self.factory.peer_connections.get(self.target_member.node, &address, TrafficLane::Control);
             self.address = address;
         }
     }
@@ -139,7 +140,7 @@ impl ReplicaClient {
         }
         // openraft purges no entry that a running stream needs, so the stream must end.
         if self.lane == TrafficLane::Log
-            && self.factory.outgoing_copies.is_paused(self.target_replica_id, Instant::now())
+            && self.factory.replicas_being_filled.is_replication_paused(self.target_replica_id, Instant::now())
         {
             return Err(Unreachable(COPY_PAUSED.into()));
         }
@@ -171,7 +172,7 @@ impl ReplicaClient {
             let Some(Body::Appended(response)) = &frame.body else { return };
             let accepts_leader =
                 matches!(appended::Result::try_from(response.result), Ok(Success | Partial | Conflict));
-            if accepts_leader && host.record_sender(frame.from).is_ok() {
+            if accepts_leader && host.record_sender_durably(frame.from).is_ok() {
                 acks.record(target, term, sent_at);
                 if let Some(accepted) = heartbeat_accepted.filter(|_| response.result() != Conflict) {
                     accepted.notify_one();
@@ -214,7 +215,7 @@ fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig
     match frame.body {
         Some(Body::Refusal(refusal)) => Err(unreachable_error(Unreachable(refusal.reason))),
         Some(body) => {
-            host.record_sender(frame.from).map_err(network_error)?;
+            host.record_sender_durably(frame.from).map_err(network_error)?;
             Ok(body)
         }
         None => Err(network_error("empty reply")),
@@ -267,7 +268,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             // Connect on the first request, so that an unreachable peer fails that request and not this call. openraft
             // backs off only before it yields a request, and would otherwise retry in a busy loop.
             let mut session: Option<SessionGuard> = None;
-            let responses = batch_commits(input, self.append_link.commit_beat.clone())
+            let responses = delay_commit_index_until_beat(input, self.append_link.commit_beat.clone())
                 .map(move |request| {
                     let prev = request.prev_log_id;
                     let term = request.vote.leader_id.term;
@@ -290,7 +291,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
                     let response =
                         connection.and_then(|link| link.send_request_with_callback(Some(ack_recorder), request));
                     let host = self.factory.host.clone();
-                    let gate = self.factory.core_gate.clone();
+                    let gate = self.factory.core_shutdown_gate.clone();
                     let id = self.factory.own_replica_id;
                     let target = self.target_replica_id;
                     let timeout = Timeout { action: RPCTypes::AppendEntries, id, target, timeout: APPEND_TIMEOUT };
@@ -360,14 +361,14 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             return Err(StreamingError::Network(NetworkError::from_string("only a replica's own rows can be sent")));
         };
         let failed = |reason: &str| StreamingError::Unreachable(RaftUnreachable::from_string(reason));
-        if self.factory.outgoing_copies.is_paused(self.target_replica_id, Instant::now()) {
+        if self.factory.replicas_being_filled.is_replication_paused(self.target_replica_id, Instant::now()) {
             return Err(failed(COPY_PAUSED));
         }
         let bandwidth_limiter =
             self.factory.host.snapshot_bandwidth_limiter(self.factory.partition, self.target_replica_id);
         let transfer = self
             .factory
-            .outgoing_copies
+            .replicas_being_filled
             .begin_attempt(self.target_replica_id, snapshot.meta.last_log_id.map_or(0, |id| id.index));
         // Only the steps have timeouts. One for the whole transfer would restart a large snapshot forever.
         let sent = tokio::select! {
@@ -383,7 +384,7 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             }
             Err(SendError::NotBegun(reason)) => reason,
             Err(SendError::TransferFailed(reason)) => {
-                transfer.record_broken(&reason, Instant::now());
+                transfer.record_transfer_failure(&reason, Instant::now());
                 reason
             }
         };
@@ -426,7 +427,7 @@ mod tests {
             unreachable!("only the peer server asks")
         }
 
-        fn admit_caller(&self, _: super::super::Caller) -> Result<(), String> {
+        fn admit_caller(&self, _: super::super::PeerIdentity) -> Result<(), String> {
             Ok(())
         }
 
@@ -434,7 +435,7 @@ mod tests {
             Err("offline".into())
         }
 
-        fn record_sender(&self, _: u64) -> Result<(), String> {
+        fn record_sender_durably(&self, _: u64) -> Result<(), String> {
             Ok(())
         }
 
@@ -448,11 +449,14 @@ mod tests {
             0
         }
 
-        fn handle_call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
+        fn handle_sync_call(&self, _: u64, _: bytes::Bytes) -> Result<bytes::Bytes, String> {
             Err("offline".into())
         }
 
-        fn handle_query(&self, _: bytes::Bytes) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
+        fn handle_async_query(
+            &self,
+            _: bytes::Bytes,
+        ) -> futures::future::BoxFuture<'static, Result<bytes::Bytes, String>> {
             std::future::ready(Err("offline".into())).boxed()
         }
 
@@ -471,13 +475,13 @@ mod tests {
         let dialer = Dialer::new("test", 1, Arc::new(crate::PlainTcp));
         let mut network = ClientFactory {
             host: Arc::new(Offline),
-            links: Arc::new(PeerLinks::new(dialer, Default::default())),
+            peer_connections: Arc::new(PeerLinks::new(dialer, Default::default())),
             partition: 0,
             own_replica_id: 1,
             acks: Arc::default(),
-            outgoing_copies: Arc::default(),
+            replicas_being_filled: Arc::default(),
             appends_paused: Arc::default(),
-            core_gate: Arc::default(),
+            core_shutdown_gate: Arc::default(),
         };
         // Nothing listens on a port that was just released.
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 
 use crate::types::{Entry, TypeConfig, Vote, log_id};
-use raft_tuning::commits::{COMMIT_INTERVAL, CommitBeat, SEND_AT_ONCE_AFTER_IDLE, batch_commits};
+use raft_tuning::commits::{COMMIT_INTERVAL, CommitBeat, SEND_AT_ONCE_AFTER_IDLE, delay_commit_index_until_beat};
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
@@ -36,7 +36,7 @@ async fn just_beaten() -> CommitBeat<TypeConfig> {
     let beat = CommitBeat::default();
     let appends = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
     let begun = Instant::now();
-    assert_eq!(batch_commits(appends, beat.clone()).skip(1).next().await.map(seen), Some((1, 1)));
+    assert_eq!(delay_commit_index_until_beat(appends, beat.clone()).skip(1).next().await.map(seen), Some((1, 1)));
     assert_eq!(begun.elapsed(), Duration::ZERO, "an idle node sends a commit at once");
     tokio::time::advance(Duration::from_millis(1)).await;
     beat
@@ -53,7 +53,7 @@ async fn the_groups_of_a_node_send_their_commits_on_the_same_beat() {
             append(1, 1, 1)
         });
         let appends = stream::iter([append(0, 1, 0)]).chain(commit).chain(stream::pending());
-        let mut sent = batch_commits(Box::pin(appends), beat.clone()).skip(1);
+        let mut sent = delay_commit_index_until_beat(Box::pin(appends), beat.clone()).skip(1);
         async move { (sent.next().await.map(seen), begun.elapsed()) }
     });
     assert_eq!(futures::future::join_all(groups).await, [(Some((1, 1)), COMMIT_INTERVAL); 3]);
@@ -63,7 +63,7 @@ async fn the_groups_of_a_node_send_their_commits_on_the_same_beat() {
 async fn a_commit_does_not_wait_for_the_beat_if_a_read_needs_it_or_its_group_was_quiet() {
     let beat = just_beaten().await;
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), beat.clone()).skip(1);
+    let mut sent = delay_commit_index_until_beat(UnboundedReceiverStream::new(appends), beat.clone()).skip(1);
     let begun = Instant::now();
     send.send(append(0, 3, 0)).unwrap();
     send.send(append(3, 3, 1)).unwrap();
@@ -73,7 +73,7 @@ async fn a_commit_does_not_wait_for_the_beat_if_a_read_needs_it_or_its_group_was
 
     tokio::time::advance(SEND_AT_ONCE_AFTER_IDLE).await;
     let other = stream::iter([append(0, 1, 0), append(1, 1, 1)]).chain(stream::pending());
-    batch_commits(other, beat).skip(1).next().await;
+    delay_commit_index_until_beat(other, beat).skip(1).next().await;
     tokio::time::advance(Duration::from_millis(1)).await;
     send.send(append(3, 3, 2)).unwrap();
     assert_eq!(sent.next().now_or_never().flatten().map(seen), Some((3, 2)));
@@ -85,7 +85,7 @@ async fn a_commit_does_not_wait_for_the_beat_if_a_read_needs_it_or_its_group_was
 #[tokio::test(start_paused = true)]
 async fn commits_travel_together_and_the_last_one_arrives() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), just_beaten().await);
+    let mut sent = delay_commit_index_until_beat(UnboundedReceiverStream::new(appends), just_beaten().await);
     let begun = Instant::now();
     for number in 1..=100 {
         send.send(append(number - 1, number, number - 1)).unwrap();
@@ -109,7 +109,7 @@ async fn nothing_is_held_at_either_end() {
     let begun = Instant::now();
     // Like openraft's stream, this one panics if it is polled after its end.
     let appends = stream::unfold(5, |commit| async move { (commit < 7).then(|| (append(5, 5, commit), commit + 1)) });
-    let mut sent = batch_commits(Box::pin(appends), CommitBeat::default());
+    let mut sent = delay_commit_index_until_beat(Box::pin(appends), CommitBeat::default());
     assert_eq!(seen(sent.next().await.unwrap()), (5, 5));
     assert_eq!(seen(sent.next().await.unwrap()), (5, 6));
     assert!(sent.next().await.is_none());
@@ -120,7 +120,7 @@ async fn nothing_is_held_at_either_end() {
 #[tokio::test(start_paused = true)]
 async fn committed_entries_are_sent_with_their_commit_index() {
     let (send, appends) = mpsc::unbounded_channel();
-    let mut sent = batch_commits(UnboundedReceiverStream::new(appends), CommitBeat::default());
+    let mut sent = delay_commit_index_until_beat(UnboundedReceiverStream::new(appends), CommitBeat::default());
     send.send(append(0, 1, 0)).unwrap();
     send.send(append(1, 9, 9)).unwrap();
     assert_eq!(seen(sent.next().await.unwrap()), (1, 0));

@@ -22,8 +22,8 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request};
 
-use super::admission::Admission;
 use super::coalesce::coalesce_writes;
+use super::handshake_check::HandshakeCheck;
 use super::log_throttle::LogThrottle;
 use super::transport::{Connection, Transport};
 use super::{MESSAGE_BYTES_MAX, TrafficLane};
@@ -43,7 +43,7 @@ pub(super) const CLUSTER_ID_HEADER: &str = "bosingak-cluster-id";
 /// The called node as the caller's membership lists it, if it does. See [`membership_claim`].
 pub(super) const MEMBERSHIP_CLAIM_HEADER: &str = "bosingak-member-bin";
 
-const CONNECT_TIMEOUT: Duration = timeouts::CONNECT;
+const CONNECT_TIMEOUT: Duration = timeouts::CONNECT_TIMEOUT;
 
 /// How long requests fail at once after a connection failed. Otherwise every group would reconnect.
 const RECONNECT_DELAY: Duration = Duration::from_millis(50);
@@ -56,10 +56,10 @@ pub(crate) struct Dialer {
     cluster_id: Arc<ClusterId>,
     /// The data directory counters that nodes exchange in headers, to detect a node that runs on an old copy of its
     /// data.
-    pub(crate) counters: Arc<DirectoryCounters>,
+    pub(crate) directory_counters: Arc<DirectoryCounters>,
     transport: Arc<dyn Transport>,
     /// The handshake that decides whether this node works with a peer. With `None`, every peer is accepted.
-    admission: Option<Arc<dyn Admission>>,
+    handshake_check: Option<Arc<dyn HandshakeCheck>>,
     log_throttle: Arc<LogThrottle>,
     /// For each peer, the reason why it has rejected the latest connection.
     rejections: Arc<Mutex<HashMap<u64, String>>>,
@@ -71,9 +71,9 @@ impl Dialer {
             cluster_name: cluster.into(),
             node,
             cluster_id: Arc::default(),
-            counters: Arc::default(),
+            directory_counters: Arc::default(),
             transport,
-            admission: None,
+            handshake_check: None,
             log_throttle: Arc::default(),
             rejections: Arc::default(),
         }
@@ -88,13 +88,13 @@ impl Dialer {
         self.rejections.lock().get(&peer).cloned()
     }
 
-    pub(crate) fn with_admission(self, admission: Option<Arc<dyn Admission>>) -> Self {
-        Dialer { admission, ..self }
+    pub(crate) fn with_admission(self, admission: Option<Arc<dyn HandshakeCheck>>) -> Self {
+        Dialer { handshake_check: admission, ..self }
     }
 
-    /// Makes the first call on a new connection, and checks the reply. See [`Admission`].
+    /// Makes the first call on a new connection, and checks the reply. See [`HandshakeCheck`].
     async fn check_admission(&self, peer: u64, client: &mut PeerClient<Channel>) -> Result<(), ConnectError> {
-        let Some(admission) = &self.admission else { return Ok(()) };
+        let Some(admission) = &self.handshake_check else { return Ok(()) };
         let call = Frame {
             seq: 1,
             body: Some(Body::Call(Call { request: admission.handshake_request() })),
@@ -142,8 +142,8 @@ impl Dialer {
         metadata.insert_bin(CLUSTER_NAME_HEADER, MetadataValue::from_bytes(self.cluster_name.as_bytes()));
         metadata.insert(NODE_ID_HEADER, MetadataValue::from(self.node));
         metadata.insert(CLUSTER_ID_HEADER, MetadataValue::from(self.cluster_id.get()));
-        self.counters.write_header(peer, metadata);
-        if let Some(member) = self.cluster_id.locally_known_member(peer) {
+        self.directory_counters.write_header(peer, metadata);
+        if let Some(member) = self.cluster_id.member_in_local_partition_0(peer) {
             metadata
                 .insert_bin(MEMBERSHIP_CLAIM_HEADER, MetadataValue::from_bytes(membership_claim(&member).as_bytes()));
         }
@@ -517,7 +517,7 @@ async fn run_connection(
         TrafficLane::Control => client.control(request).await,
     };
     let response = response.map_err(|e| e.message().to_owned())?;
-    dialer.counters.read_header(response.metadata());
+    dialer.directory_counters.merge_from_header(response.metadata());
     let mut replies = response.into_inner();
     while let Some(frame) = replies.next().await {
         let frame = frame.map_err(|e| e.message().to_owned())?;

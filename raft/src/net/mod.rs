@@ -7,12 +7,12 @@
 //! passes them to their replicas. `coalesce` lets the messages of several groups share one write.
 
 mod addresses;
-pub(crate) mod admission;
 pub(crate) mod bandwidth;
 pub(crate) mod client;
 mod coalesce;
 #[cfg(test)]
 mod commits_tests;
+pub(crate) mod handshake_check;
 pub(crate) mod incoming;
 pub(crate) mod link;
 mod log_throttle;
@@ -48,7 +48,7 @@ pub(crate) enum TrafficLane {
 
 /// The identity that a peer sends when it connects.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Caller {
+pub(crate) struct PeerIdentity {
     pub(crate) node: u64,
     /// The id of its cluster, or 0 if it has none.
     pub(crate) cluster_id: u64,
@@ -56,11 +56,11 @@ pub(crate) struct Caller {
     pub(crate) counts_us_as_member: bool,
 }
 
-impl Caller {
+impl PeerIdentity {
     /// Returns the caller as the sender of `frame`. Raft messages are sent only to members. So a frame for one of this
     /// node's replicas proves that the caller counts this node as a member, even if it knows it by another address.
-    fn as_sender_of(self, frame: &wire::Frame, own_node_id: u64) -> Caller {
-        Caller {
+    fn with_membership_implied_by(self, frame: &wire::Frame, own_node_id: u64) -> PeerIdentity {
+        PeerIdentity {
             counts_us_as_member: self.counts_us_as_member || crate::types::node_of_replica(frame.to) == own_node_id,
             ..self
         }
@@ -76,13 +76,13 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn own_member(&self) -> &crate::types::Member;
 
     /// Accepts the messages of a caller, or returns the reason for closing its connections.
-    fn admit_caller(&self, caller: Caller) -> Result<(), String>;
+    fn admit_caller(&self, caller: PeerIdentity) -> Result<(), String>;
 
     /// Returns the local replica of a partition if its id is `to`, or the reason why it is unavailable.
     fn replica(&self, partition: u32, to: u64) -> Result<Arc<RunningReplica>, String>;
 
     /// Records durably that a replica sent a message. The message must not be used before this returns `Ok`.
-    fn record_sender(&self, replica: u64) -> Result<(), String>;
+    fn record_sender_durably(&self, replica: u64) -> Result<(), String>;
 
     /// Reports that a connection from `node` has closed.
     fn record_disconnect(&self, node: u64);
@@ -94,10 +94,10 @@ pub(crate) trait Host: Send + Sync + 'static {
     fn spare_disk_bytes(&self) -> u64;
 
     /// Passes a request of the node `from` to the application's `CallHandler`, which must answer at once.
-    fn handle_call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
+    fn handle_sync_call(&self, from: u64, request: Bytes) -> Result<Bytes, String>;
 
     /// Passes a query to the application's `CallHandler`. Unlike a call, it is answered asynchronously.
-    fn handle_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
+    fn handle_async_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 
     /// Handles an admin request from another node.
     fn handle_admin_request(
@@ -108,7 +108,7 @@ pub(crate) trait Host: Send + Sync + 'static {
 }
 
 /// Checks that `replica` belongs to the sending node.
-fn check_sender(node: u64, replica: u64) -> Result<(), String> {
+fn check_replica_is_on_node(node: u64, replica: u64) -> Result<(), String> {
     match crate::types::node_of_replica(replica) {
         owner if owner == node => Ok(()),
         owner => Err(format!("node {node} sent a message for a replica of node {owner}")),

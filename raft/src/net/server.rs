@@ -1,7 +1,7 @@
 //! The peer server. It passes each frame to the replica that the frame names.
 //!
 //! Peers use a separate connection, or **lane**, for each kind of traffic. A replica's **core** is the main task of its
-//! openraft instance. Calls reach it through the `core_gate`, which closes before the replica stops.
+//! openraft instance. Calls reach it through the `core_shutdown_gate`, which closes before the replica stops.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::coalesce::coalesce_writes;
 use super::incoming::AuthenticatedNode;
 use super::log_throttle::LogThrottle;
-use super::{Caller, Host, MESSAGE_BYTES_MAX, check_sender, link};
+use super::{Host, MESSAGE_BYTES_MAX, PeerIdentity, check_replica_is_on_node, link};
 use crate::identity::counters::DirectoryCounters;
 use crate::replica::lag::ReplicaLag;
 use crate::types::TypeConfig;
@@ -42,21 +42,21 @@ pub(crate) struct Server<H> {
     /// This node, as the network code sees it.
     host: Arc<H>,
     /// Exchanged in the headers of each stream, to detect a data directory that was replaced with an older copy.
-    counters: Arc<DirectoryCounters>,
+    directory_counters: Arc<DirectoryCounters>,
     stop: CancellationToken,
     log_throttle: LogThrottle,
 }
 
 impl<H: Host> Server<H> {
     pub(crate) fn service(host: Arc<H>, counters: Arc<DirectoryCounters>, stop: CancellationToken) -> PeerServer<Self> {
-        PeerServer::new(Server { host, counters, stop, log_throttle: LogThrottle::default() })
+        PeerServer::new(Server { host, directory_counters: counters, stop, log_throttle: LogThrottle::default() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     /// Returns the caller. Rejects a caller from another cluster, one whose certificate names another node,
     /// and one that the host does not admit.
-    fn admit_caller<T>(&self, request: &Request<T>) -> Result<Caller, Status> {
+    fn admit_caller<T>(&self, request: &Request<T>) -> Result<PeerIdentity, Status> {
         let cluster =
             request.metadata().get_bin(link::CLUSTER_NAME_HEADER).and_then(|v| v.to_bytes().ok()).unwrap_or_default();
         if cluster != self.host.cluster_name().as_bytes() {
@@ -72,8 +72,11 @@ impl<H: Host> Server<H> {
         let claimed = request.metadata().get_bin(link::MEMBERSHIP_CLAIM_HEADER).and_then(|v| v.to_bytes().ok());
         let counts_us_as_member =
             claimed.is_some_and(|claimed| claimed == link::membership_claim(self.host.own_member()));
-        let caller =
-            Caller { node, cluster_id: numeric_header(link::CLUSTER_ID_HEADER).unwrap_or(0), counts_us_as_member };
+        let caller = PeerIdentity {
+            node,
+            cluster_id: numeric_header(link::CLUSTER_ID_HEADER).unwrap_or(0),
+            counts_us_as_member,
+        };
         match request.extensions().get() {
             Some(&AuthenticatedNode(Some(authenticated))) if authenticated != node => {
                 let reason =
@@ -85,7 +88,7 @@ impl<H: Host> Server<H> {
             }
             _ => {
                 self.host.admit_caller(caller).map_err(Status::failed_precondition)?;
-                self.counters.read_header(request.metadata());
+                self.directory_counters.merge_from_header(request.metadata());
                 Ok(caller)
             }
         }
@@ -111,7 +114,7 @@ impl<H: Host> Server<H> {
         // The stream ends when all tasks that could reply have ended, or at once when the node stops.
         let stop = self.stop.clone().cancelled_owned();
         let mut response = Response::new(ReceiverStream::new(outgoing).take_until(stop).boxed());
-        self.counters.write_header(peer, response.metadata_mut());
+        self.directory_counters.write_header(peer, response.metadata_mut());
         response
     }
 }
@@ -164,7 +167,7 @@ impl<H: Host> Peer for Server<H> {
 
     async fn query(&self, request: Request<wire::QueryBody>) -> Result<Response<wire::QueryBody>, Status> {
         self.admit_caller(&request)?;
-        let answer = self.stop.run_until_cancelled(self.host.handle_query(request.into_inner().body)).await;
+        let answer = self.stop.run_until_cancelled(self.host.handle_async_query(request.into_inner().body)).await;
         let body = answer.unwrap_or_else(|| Err("shutting down".into())).map_err(Status::unavailable)?;
         Ok(Response::new(wire::QueryBody { body }))
     }
@@ -182,7 +185,7 @@ struct Session {
 /// Serves the log lane. The requests of a session reach the core in order, and sessions do not block each other.
 async fn serve_log_lane<H: Host>(
     host: Arc<H>,
-    caller: Caller,
+    caller: PeerIdentity,
     mut frames: Streaming<Frame>,
     out: Outgoing,
     stop: CancellationToken,
@@ -191,9 +194,9 @@ async fn serve_log_lane<H: Host>(
     // By group, receiving replica and session number.
     let mut sessions: HashMap<(u32, u64, u64), Session> = HashMap::new();
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit_caller(caller.as_sender_of(&frame, host.own_member().node)).is_ok()
+        && host.admit_caller(caller.with_membership_implied_by(&frame, host.own_member().node)).is_ok()
     {
-        if let Err(reason) = check_sender(node, frame.from) {
+        if let Err(reason) = check_replica_is_on_node(node, frame.from) {
             reject(&out, &frame, reason).await;
             continue;
         }
@@ -211,7 +214,7 @@ async fn serve_log_lane<H: Host>(
         };
         let request: AppendEntriesRequest<TypeConfig> = match request.try_into() {
             Ok(request) => request,
-            Err(wire::Malformed(what)) => {
+            Err(wire::MalformedField(what)) => {
                 reject(&out, &frame, what).await;
                 continue;
             }
@@ -220,7 +223,7 @@ async fn serve_log_lane<H: Host>(
             Entry::Occupied(found) => {
                 // The first request of a session does not count for the lag. It may have been built while this node was
                 // down, so its commit index may be outdated.
-                found.get().lag.record_request(&request);
+                found.get().lag.record_leader_commit_index(&request);
                 found.into_mut()
             }
             Entry::Vacant(vacant) => match start_session(&host, &frame, &out, &stop) {
@@ -262,7 +265,7 @@ fn start_session<H: Host>(
     stop: &CancellationToken,
 ) -> Result<Session, String> {
     let replica = host.replica(frame.group, frame.to)?;
-    host.record_sender(frame.from)?;
+    host.record_sender_durably(frame.from)?;
     let contact = replica.leader_contact.clone();
     let lag = replica.lag.clone();
     let (requests, inbox) = mpsc::channel(SESSION_BACKLOG);
@@ -273,7 +276,7 @@ fn start_session<H: Host>(
         // Returns `true` if the session ended with a final reply or with its connection, and `false` if requests may be
         // left without a reply.
         let serve = async {
-            let requests = replica.core_gate.stream_until_closed(ReceiverStream::new(inbox));
+            let requests = replica.core_shutdown_gate.stream_until_closed(ReceiverStream::new(inbox));
             let results = replica.raft.stream_append(requests).take_until(stop.cancelled_owned());
             let mut results = pin!(results);
             while let Some(result) = results.next().await {
@@ -297,7 +300,7 @@ fn start_session<H: Host>(
             }
             Ok::<_, Fatal<TypeConfig>>(false)
         };
-        if matches!(replica.core_gate.call(serve).await, Ok(true)) {
+        if matches!(replica.core_shutdown_gate.run_unless_closed(serve).await, Ok(true)) {
             return;
         }
         // The core has stopped. Reject the remaining requests now, so that they do not wait for a timeout.
@@ -312,11 +315,11 @@ fn start_session<H: Host>(
 }
 
 /// Serves the control lane, with one task per request.
-async fn serve_control_lane<H: Host>(host: Arc<H>, caller: Caller, mut frames: Streaming<Frame>, out: Outgoing) {
+async fn serve_control_lane<H: Host>(host: Arc<H>, caller: PeerIdentity, mut frames: Streaming<Frame>, out: Outgoing) {
     let node = caller.node;
     let permits = Arc::new(Semaphore::new(CONTROL_CONCURRENCY));
     while let Some(Ok(mut frame)) = frames.next().await
-        && host.admit_caller(caller.as_sender_of(&frame, host.own_member().node)).is_ok()
+        && host.admit_caller(caller.with_membership_implied_by(&frame, host.own_member().node)).is_ok()
     {
         let Ok(mut permit) = permits.clone().acquire_owned().await else {
             return;
@@ -346,9 +349,9 @@ async fn handle_control_request<H: Host>(
     permit: &mut OwnedSemaphorePermit,
 ) -> Result<Body, String> {
     let replica = || {
-        check_sender(node, frame.from)?;
+        check_replica_is_on_node(node, frame.from)?;
         let replica = host.replica(frame.group, frame.to)?;
-        host.record_sender(frame.from)?;
+        host.record_sender_durably(frame.from)?;
         Ok::<_, String>(replica)
     };
     let mut responsive_replica = || {
@@ -356,7 +359,7 @@ async fn handle_control_request<H: Host>(
         *permit = replica.try_acquire_control_permit()?;
         Ok::<_, String>(replica)
     };
-    let malformed_text = |e: wire::Malformed| e.to_string();
+    let malformed_text = |e: wire::MalformedField| e.to_string();
     match body {
         Some(Body::Append(append)) => {
             let request: AppendEntriesRequest<TypeConfig> = append.try_into().map_err(malformed_text)?;
@@ -364,7 +367,7 @@ async fn handle_control_request<H: Host>(
             replica.lag.record_heartbeat(&request);
             replica.leader_contact.record_message(request.vote.leader_id.term, node);
             *permit = replica.try_acquire_control_permit()?;
-            let response = replica.core_gate.call(replica.raft.append_entries(request)).await;
+            let response = replica.core_shutdown_gate.run_unless_closed(replica.raft.append_entries(request)).await;
             let response = response.map_err(|e| e.to_string())?;
             Ok(Body::Appended(Appended::from(response)))
         }
@@ -379,11 +382,12 @@ async fn handle_control_request<H: Host>(
         Some(Body::Transfer(transfer)) => {
             let request = transfer.try_into().map_err(malformed_text)?;
             let replica = responsive_replica()?;
-            let reply = replica.core_gate.call(replica.raft.handle_transfer_leader(request)).await;
+            let reply =
+                replica.core_shutdown_gate.run_unless_closed(replica.raft.handle_transfer_leader(request)).await;
             Ok(Body::TransferReply(reply.map_err(|e| e.to_string())?.into()))
         }
         Some(Body::Call(call)) => {
-            let outcome = match host.handle_call(node, call.request) {
+            let outcome = match host.handle_sync_call(node, call.request) {
                 Ok(reply) => wire::call_reply::Outcome::Reply(reply),
                 Err(reason) => wire::call_reply::Outcome::Refused(reason),
             };

@@ -27,7 +27,7 @@ pub struct AcceptedConnection {
     /// The authenticated node id of the caller. If it is `None`, the id that the caller claims is trusted.
     pub authenticated_node: Option<u64>,
     /// A resource that the transport keeps for this connection. It is dropped when the connection ends.
-    pub guard: Option<Box<dyn Send>>,
+    pub transport_drop_guard: Option<Box<dyn Send>>,
 }
 
 /// TCP without encryption or authentication.
@@ -44,8 +44,8 @@ impl Transport for PlainTcp {
     }
 
     fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
-        Box::pin(
-            async move { Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: None, guard: None }) },
-        )
+        Box::pin(async move {
+            Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: None, transport_drop_guard: None })
+        })
     }
 }

@@ -33,11 +33,19 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
     let yes_no = |yes: bool| reply(if yes { AdminResult::Ok } else { AdminResult::No }, "");
     match action {
         // Asks whether this node has ever received a message from the node that has `replica`.
-        Action::Heard(replica) => yes_no(node.identity.has_heard_from_node(crate::types::node_of_replica(replica))),
+        Action::Heard(replica) => {
+            yes_no(node.data_directory.has_heard_from_node(crate::types::node_of_replica(replica)))
+        }
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
-            let is_fit = !node.avoids_leadership() && group.entries_behind().is_none_or(|entries| entries == 0);
-            yes_no(is_fit && group.running_replica().is_ok_and(|replica| replica.leader_contact.may_be_elected()))
+            let is_fit =
+                !node.avoids_leadership() && group.entries_behind_if_catching_up().is_none_or(|entries| entries == 0);
+            yes_no(
+                is_fit
+                    && group
+                        .running_replica()
+                        .is_ok_and(|replica| replica.leader_contact.has_pre_restart_lease_expired()),
+            )
         }
         Action::Create(replica) => {
             match node.create_replica_for_cluster(request.cluster_id, &group, replica, request.term).await {
@@ -91,10 +99,10 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::IsMember(id) => stale::is_member(&group, id).await.map_or_else(|error| into_reply(Err(error)), yes_no),
         // The counters with which nodes detect a data directory that was replaced with an older copy.
         Action::Counters(theirs) => {
-            node.counters.merge(theirs);
+            node.directory_counters.merge(theirs);
             reply(AdminResult::Ok, "")
         }
-        Action::Bootstrap(theirs) => into_reply(founding::check_peer_layout(&node, theirs)),
+        Action::Bootstrap(theirs) => into_reply(founding::check_same_bootstrap_layout(&node, theirs)),
     }
 }
 

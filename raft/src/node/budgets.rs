@@ -23,7 +23,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if replicas == 0 {
             continue;
         }
-        let wanted = node.store_resources.recommended_file_limit(replicas);
+        let wanted = node.store_resources.higher_file_limit_if_needed(replicas);
         if wanted.is_some() && !has_warned {
             tracing::warn!(
                 replicas,
@@ -33,11 +33,11 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             );
         }
         has_warned = wanted.is_some();
-        let budget = node.store_resources.set_store_count(replicas);
+        let budget_per_store = node.store_resources.set_store_count(replicas);
         for group in &node.groups {
             let store = group.running_replica().ok().map(|replica| replica.rows.store());
-            let Some(store) = store.filter(|store| store.budget() != Some(budget)) else { continue };
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.set_budget(budget)).await {
+            let Some(store) = store.filter(|store| store.budget() != Some(budget_per_store)) else { continue };
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(move || store.set_budget(budget_per_store)).await {
                 tracing::warn!(partition = group.partition, %error, "cannot change the budgets of a store");
             }
         }

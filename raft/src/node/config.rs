@@ -8,7 +8,7 @@ use raft_tuning::timing::Timing;
 
 use crate::error::Error;
 use crate::log::LogConfig;
-use crate::net::admission::Admission;
+use crate::net::handshake_check::HandshakeCheck;
 use crate::net::transport::{PlainTcp, Transport};
 use crate::store::StoreConfig;
 use crate::types::{Member, PARTITIONS_MAX};
@@ -34,7 +34,7 @@ pub struct Config {
     pub checkpoints: CheckpointConfig,
     pub log: LogConfig,
     /// A delay added to every sync of the log, to benchmark a slower disk. Default 0.
-    pub sync_delay: Duration,
+    pub simulated_sync_delay: Duration,
     pub store: StoreConfig,
     /// Whether to spread leaders over the nodes: partition p prefers the (p mod n)-th voter, unless another choice
     /// is more even. Default true.
@@ -48,7 +48,7 @@ pub struct Config {
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
     /// The check of peers. Default: none, so every node of the cluster is accepted.
-    pub admission: Option<Arc<dyn Admission>>,
+    pub handshake_check: Option<Arc<dyn HandshakeCheck>>,
 }
 
 impl Config {
@@ -63,18 +63,18 @@ impl Config {
             timing: Timing::default(),
             checkpoints: CheckpointConfig::default(),
             log: LogConfig::default(),
-            sync_delay: Duration::ZERO,
+            simulated_sync_delay: Duration::ZERO,
             store: StoreConfig::default(),
             balance_leaders: true,
             snapshot_bytes_per_second: 0,
             wait_before_bootstrap: Duration::ZERO,
             transport: Arc::new(PlainTcp),
-            admission: None,
+            handshake_check: None,
         }
     }
 
     /// Returns whether a node has used this data directory before.
-    pub fn is_data_dir_used(dir: &std::path::Path) -> bool {
+    pub fn was_data_dir_ever_used(dir: &std::path::Path) -> bool {
         dir.join(crate::identity::NODE_FILE).exists()
     }
 
@@ -135,26 +135,26 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckpointConfig {
     /// Write a checkpoint after a group has applied this many bytes. Default 64 MiB; at least 1.
-    pub log_bytes: u64,
+    pub after_applied_bytes: u64,
     /// Write a checkpoint this long after the last one, if anything was applied. Default 5 min.
-    pub age: Duration,
+    pub after_elapsed: Duration,
     /// Above this size, a group's log is purged up to the checkpoint even if a follower still needs it, unless that
     /// follower is catching up from a snapshot. Default 1 GiB.
     pub log_bytes_max: u64,
     /// How long the log is kept for a follower that does not respond. Default 10 min.
     pub silent_follower_timeout: Duration,
     /// How often these limits are checked. Default 5 s; 10 ms to 60 s.
-    pub interval: Duration,
+    pub check_interval: Duration,
 }
 
 impl Default for CheckpointConfig {
     fn default() -> Self {
         CheckpointConfig {
-            log_bytes: 64 << 20,
-            age: Duration::from_secs(300),
+            after_applied_bytes: 64 << 20,
+            after_elapsed: Duration::from_secs(300),
             log_bytes_max: 1 << 30,
             silent_follower_timeout: Duration::from_secs(600),
-            interval: Duration::from_secs(5),
+            check_interval: Duration::from_secs(5),
         }
     }
 }
@@ -162,17 +162,17 @@ impl Default for CheckpointConfig {
 impl CheckpointConfig {
     fn check(&self) -> Result<(), Error> {
         let refuse = |field, reason| Err(Error::Config { field, reason });
-        if self.log_bytes == 0 {
+        if self.after_applied_bytes == 0 {
             return refuse("checkpoints.log_bytes", "0 is below the minimum of 1".into());
         }
-        if self.log_bytes_max < self.log_bytes {
-            let reason = format!("{} is below checkpoints.log_bytes, {}", self.log_bytes_max, self.log_bytes);
+        if self.log_bytes_max < self.after_applied_bytes {
+            let reason = format!("{} is below checkpoints.log_bytes, {}", self.log_bytes_max, self.after_applied_bytes);
             return refuse("checkpoints.log_bytes_max", reason);
         }
         let min = Duration::from_millis(10);
         let max = Duration::from_secs(60);
-        if !(min..=max).contains(&self.interval) {
-            let reason = format!("{:?} is not between {min:?} and {max:?}", self.interval);
+        if !(min..=max).contains(&self.check_interval) {
+            let reason = format!("{:?} is not between {min:?} and {max:?}", self.check_interval);
             return refuse("checkpoints.interval", reason);
         }
         Ok(())

@@ -9,7 +9,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use openraft::Config as RaftConfig;
 use parking_lot::{Mutex, RwLock};
-use raft_tuning::fitness::Candidacy;
+use raft_tuning::fitness::WillingnessToLead;
 use tokio::sync::{MutexGuard, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -23,11 +23,11 @@ use crate::log::Log;
 use crate::net::bandwidth::BandwidthLimiter;
 use crate::net::client::ClientFactory;
 use crate::net::link::PeerLinks;
-use crate::net::{Caller, Host, TrafficLane};
+use crate::net::{Host, PeerIdentity, TrafficLane};
 use crate::node::threads::Threads;
 use crate::node::{CallHandler, Config, supervisor};
 use crate::replica::adapter::ReplicaRows;
-use crate::replica::apply::AnyMachine;
+use crate::replica::apply::TypeErasedStateMachine;
 use crate::replica::{RunningReplica, StartParameters};
 use crate::status::Health;
 use crate::store::{CurrentFile, GroupDir, StoreResources};
@@ -41,16 +41,16 @@ use crate::{crash, metrics};
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Creates the state machine of a partition.
-pub(crate) type MachineFactory = Box<dyn Fn(u32) -> Box<dyn AnyMachine> + Send + Sync>;
+pub(crate) type MachineFactory = Box<dyn Fn(u32) -> Box<dyn TypeErasedStateMachine> + Send + Sync>;
 
 /// The state shared by all handles to a node and by its tasks.
 pub(crate) struct NodeInner {
     pub(crate) threads: Threads,
     pub(crate) config: Config,
-    pub(crate) identity: DataDirectory,
+    pub(crate) data_directory: DataDirectory,
     pub(crate) cluster_id: Arc<ClusterId>,
     /// The counters with which nodes detect a data directory that was replaced with an older copy.
-    pub(crate) counters: Arc<DirectoryCounters>,
+    pub(crate) directory_counters: Arc<DirectoryCounters>,
     pub(crate) store_resources: StoreResources,
     pub(crate) peer_links: Arc<PeerLinks>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
@@ -61,13 +61,13 @@ pub(crate) struct NodeInner {
     pub(crate) call_handler: RwLock<Option<Arc<dyn CallHandler>>>,
     pub(crate) fatal_error: watch::Sender<Option<String>>,
     /// While set, this node avoids leadership: during a shutdown, or for as long as an operator wants.
-    pub(crate) draining: AtomicBool,
+    pub(crate) is_draining_leadership: AtomicBool,
     /// While set, this node leads only groups that no other node can lead.
-    pub(crate) is_disk_full: AtomicBool,
+    pub(crate) is_disk_nearly_full: AtomicBool,
     /// How much more disk space this node may use, as the application reports it.
     pub(crate) spare_disk_bytes: AtomicU64,
     /// Whether this node is fit and willing to lead, as the application reports it.
-    pub(crate) candidacy: watch::Sender<Candidacy>,
+    pub(crate) willingness_to_lead: watch::Sender<WillingnessToLead>,
     /// Whether another node has reported a membership without this one. See `removal`.
     pub(crate) is_removal_reported: AtomicBool,
     /// For each partition, the node that an operator has chosen to lead it, or 0 for none.
@@ -81,7 +81,7 @@ pub(crate) struct NodeInner {
     /// See [`Config::snapshot_bytes_per_second`].
     pub(crate) snapshot_bandwidth_limiter: Option<BandwidthLimiter>,
     /// Held while a replica is opened or closed.
-    pub(crate) replica_lock: tokio::sync::Mutex<()>,
+    pub(crate) replica_open_close_lock: tokio::sync::Mutex<()>,
 }
 
 impl NodeInner {
@@ -96,7 +96,7 @@ impl NodeInner {
     }
 
     /// Creates a state machine for a partition.
-    pub(crate) fn new_state_machine(&self, partition: u32) -> Box<dyn AnyMachine> {
+    pub(crate) fn new_state_machine(&self, partition: u32) -> Box<dyn TypeErasedStateMachine> {
         (self.machine_factory)(partition)
     }
 
@@ -111,7 +111,7 @@ impl NodeInner {
     }
 
     /// See [`Log::write_latency`].
-    pub(crate) fn write_latency(&self) -> Duration {
+    pub(crate) fn log_write_latency(&self) -> Duration {
         self.log().map(|log| log.write_latency()).unwrap_or_default()
     }
 
@@ -132,18 +132,18 @@ impl NodeInner {
         self: &Arc<Self>,
         group: &GroupInner,
         rows: Arc<ReplicaRows>,
-        machine: Box<dyn AnyMachine>,
+        machine: Box<dyn TypeErasedStateMachine>,
     ) -> Result<Arc<RunningReplica>, Error> {
         let own_replica_id = rows.current_file.lock().replica_id;
         let network = ClientFactory {
             host: self.clone(),
-            links: self.peer_links.clone(),
+            peer_connections: self.peer_links.clone(),
             partition: group.partition,
             own_replica_id,
             acks: Arc::default(),
-            outgoing_copies: Arc::default(),
+            replicas_being_filled: Arc::default(),
             appends_paused: Arc::default(),
-            core_gate: Arc::default(),
+            core_shutdown_gate: Arc::default(),
         };
         let log = self.log()?;
         let start = StartParameters {
@@ -151,9 +151,9 @@ impl NodeInner {
             machine,
             raft_config: self.raft_config.clone(),
             acks: network.acks.clone(),
-            outgoing_copies: network.outgoing_copies.clone(),
+            replicas_being_filled: network.replicas_being_filled.clone(),
             appends_paused: network.appends_paused.clone(),
-            core_gate: network.core_gate.clone(),
+            core_shutdown_gate: network.core_shutdown_gate.clone(),
             network,
             log: &log,
             applied_index: group.applied_index.clone(),
@@ -176,7 +176,7 @@ impl NodeInner {
         group_dir: GroupDir,
         current: CurrentFile,
     ) -> Result<(), Error> {
-        group.skipped_entries.load(&self.identity.state_dir(group.partition))?;
+        group.skipped_entries.load(&self.data_directory.partition_dir(group.partition))?;
         let machine = self.new_state_machine(group.partition);
         let store_resources = self.store_resources.clone();
         let partition = group.partition;
@@ -203,7 +203,7 @@ impl NodeInner {
 
     /// Returns the directory of a group.
     pub(crate) fn group_dir(&self, partition: u32) -> GroupDir {
-        GroupDir::new(self.identity.state_dir(partition))
+        GroupDir::new(self.data_directory.partition_dir(partition))
     }
 
     /// Like [`create_replica`](Self::create_replica), at the request of a leader of the cluster with this id.
@@ -215,7 +215,7 @@ impl NodeInner {
         term: u64,
     ) -> Result<(), String> {
         if node_of_replica(replica_id) == self.id() {
-            let _guard = self.replica_lock.lock().await;
+            let _guard = self.replica_open_close_lock.lock().await;
             self.check_or_adopt_cluster_id(cluster_id)?;
         }
         self.create_replica(group, replica_id, term).await.map_err(|error| error.to_string())
@@ -232,7 +232,7 @@ impl NodeInner {
         if node_of_replica(replica_id) != self.id() {
             return refuse(format!("replica {replica_id:#x} is not for node {}", self.id()));
         }
-        let guard = self.replica_lock.lock().await;
+        let guard = self.replica_open_close_lock.lock().await;
         let group_dir = self.group_dir(group.partition);
         // Replica id 0 in `CURRENT` means that the replica was deleted.
         if let Some(existing) = self.current_file(group)?.filter(|existing| existing.replica_id != 0) {
@@ -255,11 +255,11 @@ impl NodeInner {
             }
             self.delete_replica_locked(&guard, group, existing.replica_id).await?;
         }
-        self.store_resources.check_file_limit(self.local_replica_count() + 1)?;
+        self.store_resources.check_open_file_limit(self.local_replica_count() + 1)?;
         let existing = group_dir.open_and_clean_up()?;
         let current = CurrentFile {
             replica_id,
-            incarnation: existing.as_ref().map_or(0, |previous| previous.incarnation) + 1,
+            replicas_created: existing.as_ref().map_or(0, |previous| previous.replicas_created) + 1,
             rows_dir_number: existing.as_ref().map_or(0, |previous| previous.rows_dir_number) + 1,
         };
         group_dir.write_current_file(&current).map_err(|e| Error::io("write CURRENT", e))?;
@@ -269,11 +269,11 @@ impl NodeInner {
 
     /// Deletes a replica that was removed from its group. Does nothing if it is not on this node.
     pub(crate) async fn delete_replica(&self, group: &GroupInner, replica_id: u64) -> Result<(), Error> {
-        let guard = self.replica_lock.lock().await;
+        let guard = self.replica_open_close_lock.lock().await;
         self.delete_replica_locked(&guard, group, replica_id).await
     }
 
-    /// Like [`delete_replica`](Self::delete_replica), for a caller that holds `replica_lock`.
+    /// Like [`delete_replica`](Self::delete_replica), for a caller that holds `replica_open_close_lock`.
     ///
     /// `CURRENT` is replaced first. After a crash, the next start deletes what is left of the rows and the log.
     pub(crate) async fn delete_replica_locked(
@@ -306,8 +306,8 @@ impl NodeInner {
         group_dir.mark_deleted(&existing).map_err(|e| Error::io("write CURRENT", e))?;
         // At this point `CURRENT` marks the replica as deleted, but its log and its rows still exist.
         crash::point_during_move("move-vacated").await;
-        group.skipped_entries.load(&self.identity.state_dir(partition))?;
-        self.delete_replica_log(log_group_id(partition, existing.incarnation)).await?;
+        group.skipped_entries.load(&self.data_directory.partition_dir(partition))?;
+        self.delete_replica_log(log_group_id(partition, existing.replicas_created)).await?;
         if let Some(closed) = closed {
             // A reader that takes longer keeps the open files, and the disk space, until it ends.
             let _ = tokio::time::timeout(CLOSE_TIMEOUT, closed).await;
@@ -317,7 +317,7 @@ impl NodeInner {
         swept.map_err(|e| Error::Raft(e.to_string()))?.map_err(|e| Error::io("delete the rows", e))
     }
 
-    /// Returns the group's `CURRENT` record. The caller holds `replica_lock`.
+    /// Returns the group's `CURRENT` record. The caller holds `replica_open_close_lock`.
     fn current_file(&self, group: &GroupInner) -> Result<Option<CurrentFile>, Error> {
         match group.running_replica() {
             Ok(replica) => Ok(Some(replica.rows.current_file.lock().clone())),
@@ -384,7 +384,7 @@ impl NodeInner {
 
     async fn route_call(&self, node: u64, request: Bytes, timeout: Duration) -> Result<Bytes, CallError> {
         if node == self.id() {
-            return self.handle_call(node, request).map_err(CallError::Refused);
+            return self.handle_sync_call(node, request).map_err(CallError::Refused);
         }
         let member = self.members().into_iter().find(|m| m.node == node);
         self.call_at_address(&member.ok_or(CallError::UnknownNode(node))?, request, timeout).await
@@ -418,26 +418,26 @@ impl Host for NodeInner {
         &self.config.member
     }
 
-    fn admit_caller(&self, caller: Caller) -> Result<(), String> {
+    fn admit_caller(&self, caller: PeerIdentity) -> Result<(), String> {
         self.check_caller_cluster(caller)?;
-        self.config.admission.as_ref().map_or(Ok(()), |admission| admission.check_sender(caller.node))
+        self.config.handshake_check.as_ref().map_or(Ok(()), |admission| admission.check_sender(caller.node))
     }
 
-    fn replica(&self, partition: u32, to: u64) -> Result<Arc<RunningReplica>, String> {
+    fn replica(&self, partition: u32, replica_id: u64) -> Result<Arc<RunningReplica>, String> {
         let group =
             self.groups.get(partition as usize).ok_or_else(|| format!("there is no partition {partition} here"))?;
         let replica = group.running_replica()?;
-        if replica.id != to {
-            return Err(format!("partition {partition} has replica {:#x} here, not {to:#x}", replica.id));
+        if replica.id != replica_id {
+            return Err(format!("partition {partition} has replica {:#x} here, not {replica_id:#x}", replica.id));
         }
         Ok(replica)
     }
 
-    fn record_sender(&self, replica: u64) -> Result<(), String> {
-        if self.counters.latest.lock().is_outdated {
+    fn record_sender_durably(&self, replica: u64) -> Result<(), String> {
+        if self.directory_counters.latest.lock().is_outdated {
             return Err("this node has outdated data".into());
         }
-        self.identity.record_sender(replica).map_err(|e| {
+        self.data_directory.record_sender_durably(replica).map_err(|e| {
             // The file `HEARD` lists the replicas that this node has had contact with. A peer's message must not be
             // used unless its sender is recorded there.
             if e.kind() != std::io::ErrorKind::WouldBlock {
@@ -453,17 +453,19 @@ impl Host for NodeInner {
         }
     }
 
-    fn snapshot_bandwidth_limiter(&self, partition: u32, to: u64) -> Option<&BandwidthLimiter> {
+    fn snapshot_bandwidth_limiter(&self, partition: u32, target_replica_id: u64) -> Option<&BandwidthLimiter> {
         // A voter that has fallen behind weakens the majority, so it is not slowed down.
         let membership = self.groups.get(partition as usize)?.best_known_membership()?;
-        self.snapshot_bandwidth_limiter.as_ref().filter(|_| membership.voter_ids().all(|voter| voter != to))
+        self.snapshot_bandwidth_limiter
+            .as_ref()
+            .filter(|_| membership.voter_ids().all(|voter| voter != target_replica_id))
     }
 
     fn spare_disk_bytes(&self) -> u64 {
         self.spare_disk_bytes.load(Ordering::Relaxed)
     }
 
-    fn handle_call(&self, from: u64, request: Bytes) -> Result<Bytes, String> {
+    fn handle_sync_call(&self, from: u64, request: Bytes) -> Result<Bytes, String> {
         let handler = self.call_handler.read().clone();
         match handler {
             Some(handler) => handler.call(from, request),
@@ -471,7 +473,7 @@ impl Host for NodeInner {
         }
     }
 
-    fn handle_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+    fn handle_async_query(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let handler = self.call_handler.read().clone();
         match handler {
             Some(handler) => handler.query(request),

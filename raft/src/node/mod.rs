@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use raft_tuning::fitness::Candidacy;
+use raft_tuning::fitness::WillingnessToLead;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -42,7 +42,7 @@ use crate::group::Group;
 use crate::group::placement::Placement;
 use crate::machine::StateMachine;
 use crate::node::host::NodeInner;
-use crate::replica::apply::{AnyMachine, TypeEraser};
+use crate::replica::apply::{TypeErasedStateMachine, TypeEraser};
 use crate::status::GroupStatus;
 use crate::types::Member;
 use crate::wire::admin_request::Action;
@@ -81,13 +81,14 @@ impl<M: StateMachine> Node<M> {
     /// `machine` creates the state machine of a partition, at startup and whenever a failed replica is reopened.
     /// Returns when every local replica is running. A node with an empty directory waits for [`init`](Self::init), or
     /// for a leader to add it. A group whose state machine cannot read its stored state stays halted; see
-    /// [`status`](Self::status).
+    /// [`group_statuses`](Self::group_statuses).
     pub async fn open(
         config: Config,
         listener: TcpListener,
         machine: impl Fn(u32) -> M + Send + Sync + 'static,
     ) -> Result<Self, Error> {
-        let machines = Box::new(move |partition| Box::new(TypeEraser(machine(partition))) as Box<dyn AnyMachine>);
+        let machines =
+            Box::new(move |partition| Box::new(TypeEraser(machine(partition))) as Box<dyn TypeErasedStateMachine>);
         let inner = NodeInner::open(config, listener, machines).await?;
         Ok(Node { groups: inner.groups.iter().cloned().map(Group::new).collect(), inner, machine: PhantomData })
     }
@@ -143,8 +144,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Returns whether, as far as this node knows, some member does not vote in some partition. That also holds while
     /// [`add_node`](Self::add_node) is unfinished.
-    pub fn has_partial_placement(&self) -> bool {
-        self.inner.has_partial_placement()
+    pub fn not_all_members_vote_everywhere(&self) -> bool {
+        self.inner.not_all_members_vote_everywhere()
     }
 
     /// Returns whether this node has learned that it was removed from the cluster, although it still has replicas.
@@ -159,7 +160,7 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Returns how many files the local replicas may keep open: at least a quarter of the process's limit.
-    pub fn store_files_max(&self) -> u64 {
+    pub fn store_open_files_max(&self) -> u64 {
         self.inner.store_resources.files_max_for(self.inner.local_replica_count())
     }
 
@@ -202,8 +203,8 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Opens a new connection to a node that need not be a member yet, and runs the application's check of peers
-    /// ([`Config::admission`]) on it. Fails with [`CallError::Refused`] if one side rejects the other, which a retry
-    /// would not change.
+    /// ([`Config::handshake_check`]) on it. Fails with [`CallError::Refused`] if one side rejects the other, which a
+    /// retry would not change.
     pub async fn probe_connection(&self, to: &Member, timeout: Duration) -> Result<(), CallError> {
         self.on_own_runtime(crate::net::link::probe(self.inner.peer_links.dialer(), to, timeout)).await
     }
@@ -217,7 +218,7 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Returns the status of all groups.
-    pub fn status(&self) -> Vec<GroupStatus> {
+    pub fn group_statuses(&self) -> Vec<GroupStatus> {
         self.inner.groups.iter().map(|group| group.status()).collect()
     }
 
@@ -253,18 +254,20 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Starts a [`drain`](Self::drain) without waiting for it, or ends one.
-    pub fn set_draining(&self, draining: bool) {
-        self.inner.set_draining(draining);
+    pub fn set_draining_leadership(&self, draining: bool) {
+        self.inner.set_draining_leadership(draining);
     }
 
     /// Sets whether this node may lead, as its [fitness](crate::fitness) demands.
-    pub fn set_candidacy(&self, candidacy: Candidacy) {
-        self.inner.candidacy.send_if_modified(|current| std::mem::replace(current, candidacy) != candidacy);
+    pub fn set_willingness_to_lead(&self, willingness: WillingnessToLead) {
+        self.inner
+            .willingness_to_lead
+            .send_if_modified(|current| std::mem::replace(current, willingness) != willingness);
     }
 
-    /// See [`Log::write_latency`](crate::log::Log::write_latency).
-    pub fn write_latency(&self) -> Duration {
-        self.inner.write_latency()
+    /// See [`Log::log_write_latency`](crate::log::Log::log_write_latency).
+    pub fn log_write_latency(&self) -> Duration {
+        self.inner.log_write_latency()
     }
 
     pub fn timing(&self) -> &Timing {
@@ -281,8 +284,8 @@ impl<M: StateMachine> Node<M> {
 
     /// Marks this node's disk as full or not. A full node would reject every proposal, so it leads only if no other
     /// node can.
-    pub fn set_disk_full(&self, full: bool) {
-        self.inner.is_disk_full.store(full, Ordering::Relaxed);
+    pub fn set_disk_nearly_full(&self, full: bool) {
+        self.inner.is_disk_nearly_full.store(full, Ordering::Relaxed);
     }
 
     /// Reports how much more disk space this node may use. That limits the log that it keeps for a replica that is

@@ -38,7 +38,7 @@ const URGENT_SCRUB_SILENCE_MAX: Duration = Duration::from_secs(10);
 /// Triggers checkpoints and purges until the node stops.
 pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
-    let mut interval = tokio::time::interval(node.config.checkpoints.interval);
+    let mut interval = tokio::time::interval(node.config.checkpoints.check_interval);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while node.stop.run_until_cancelled(interval.tick()).await.is_some() {
         for (group, leading_since) in node.groups.iter().zip(&mut leading_since) {
@@ -65,17 +65,17 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     let (bytes, age) = progress.bytes_and_time_since_checkpoint();
     // A scrub needs the log purged up to `scrub_purge_index`, and only entries in a checkpoint can be purged.
     let scrub_needs_checkpoint = progress.scrub_purge_index.load(Ordering::Relaxed) > progress.checkpoint_index();
-    if (scrub_needs_checkpoint || bytes >= limits.log_bytes || (bytes > 0 && age >= limits.age))
-        && replica.core_gate.call(replica.raft.trigger().snapshot()).await.is_err()
+    if (scrub_needs_checkpoint || bytes >= limits.after_applied_bytes || (bytes > 0 && age >= limits.after_elapsed))
+        && replica.core_shutdown_gate.run_unless_closed(replica.raft.trigger().snapshot()).await.is_err()
     {
         return;
     }
-    let incarnation = replica.rows.current_file.lock().incarnation;
+    let incarnation = replica.rows.current_file.lock().replicas_created;
     let Ok(stats) = node.log().map(|log| log.stats()) else { return };
     let pinned_bytes = stats.pinned_bytes.get(&log_group_id(group.partition, incarnation)).copied().unwrap_or(0);
     let led_for = leading_since.map(|(_, since)| since.elapsed());
     let checkpoint_index = progress.checkpoint_index();
-    replica.outgoing_copies.remove_ended(|id| {
+    replica.replicas_being_filled.remove_ended(|id| {
         let is_member = raft_metrics.membership_config.get_node(&id).is_some();
         let is_active = led_for.is_some_and(|led_for| follower_silence(&raft_metrics, id, led_for) < COPY_SILENCE_MAX);
         !is_member
@@ -91,11 +91,11 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
         limits,
         pinned_bytes,
         led_for,
-        &replica.outgoing_copies.snapshot_indexes(),
+        &replica.replicas_being_filled.snapshot_indexes(),
     );
     if upto > raft_metrics.purged.map_or(0, |id| id.index) {
         // This fails only if the replica's openraft task is stopping or has died, which its supervisor task handles.
-        let _ = replica.core_gate.call(replica.raft.trigger().purge_log(upto)).await;
+        let _ = replica.core_shutdown_gate.run_unless_closed(replica.raft.trigger().purge_log(upto)).await;
     }
 }
 
@@ -116,14 +116,14 @@ fn fail_slow_copies(
     pinned_bytes: u64,
 ) {
     let raft_metrics = replica.raft_metrics();
-    let copies = replica.outgoing_copies.snapshot_indexes();
+    let copies = replica.replicas_being_filled.snapshot_indexes();
     let now = Instant::now();
     for id in raft_metrics.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != raft_metrics.id) {
         // A follower that lacks purged entries waits for a snapshot, and reads no log.
         let reads_log = matched_index_or_zero(&raft_metrics, id) >= raft_metrics.purged.map_or(1, |id| id.index)
             && has_replied_recently(group, &raft_metrics, id)
             && !has_caught_up(&raft_metrics, id)
-            && !replica.outgoing_copies.is_paused(id, now);
+            && !replica.replicas_being_filled.is_replication_paused(id, now);
         if (reads_log || copies.contains_key(&id)) && needs_log_after(&raft_metrics, &copies, id) < checkpoint_index {
             let reason = format!(
                 "writes outran the copy, and node {} cannot keep more than {} MiB of log for it. Free disk space \
@@ -132,7 +132,7 @@ fn fail_slow_copies(
                 pinned_bytes.div_ceil(1 << 20)
             );
             tracing::warn!(partition = group.partition, node = node_of_replica(id), reason, "a copy has failed");
-            replica.outgoing_copies.fail(id, reason, now);
+            replica.replicas_being_filled.fail_and_pause(id, reason, now);
         }
     }
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::{Mutex, RwLock};
-use raft_tuning::fitness::Candidacy;
+use raft_tuning::fitness::WillingnessToLead;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -18,12 +18,12 @@ use crate::error::{ChangeError, Error};
 use crate::group::GroupInner;
 use crate::identity::DataDirectory;
 use crate::identity::cluster_id::ClusterId;
-use crate::log::{FileIo, Log, LogIo, SlowSync};
+use crate::log::{FileIo, Log, LogIo, SlowSyncIo};
 use crate::net::bandwidth::BandwidthLimiter;
 use crate::net::incoming::Acceptor;
 use crate::net::link::{Dialer, PeerLinks};
 use crate::net::server::Server;
-use crate::node::cluster::old_copy::CounterTask;
+use crate::node::cluster::old_copy::OldCopyDetector;
 use crate::node::cluster::{addresses, cluster_id, founding, removal, stale};
 use crate::node::host::{MachineFactory, NodeInner};
 use crate::node::leaders::{balance, elections, hints};
@@ -67,7 +67,7 @@ impl NodeInner {
             let cluster_id = Arc::new(ClusterId::open(&config.dir, &groups[0])?);
             let dialer = Dialer::new(&config.cluster, config.member.node, config.transport.clone())
                 .with_cluster_id(cluster_id.clone())
-                .with_admission(config.admission.clone());
+                .with_admission(config.handshake_check.clone());
             // The leader that an operator has chosen for each partition, or 0 for none.
             let pinned = (0..config.partitions).map(|_| AtomicU64::new(0)).collect();
             let log_failed = log.watch_failure();
@@ -75,9 +75,9 @@ impl NodeInner {
                 threads,
                 snapshot_bandwidth_limiter: BandwidthLimiter::new(config.snapshot_bytes_per_second),
                 config,
-                identity: data_directory,
+                data_directory,
                 cluster_id,
-                counters: dialer.counters.clone(),
+                directory_counters: dialer.directory_counters.clone(),
                 store_resources,
                 peer_links: Arc::new(PeerLinks::new(dialer, stop.clone())),
                 groups,
@@ -87,17 +87,17 @@ impl NodeInner {
                 log: Mutex::new(Some(Arc::new(log))),
                 call_handler: RwLock::default(),
                 fatal_error: watch::Sender::default(),
-                draining: AtomicBool::new(false),
-                is_disk_full: AtomicBool::new(false),
+                is_draining_leadership: AtomicBool::new(false),
+                is_disk_nearly_full: AtomicBool::new(false),
                 spare_disk_bytes: AtomicU64::new(u64::MAX),
-                candidacy: watch::Sender::new(Candidacy::Willing),
+                willingness_to_lead: watch::Sender::new(WillingnessToLead::Willing),
                 is_removal_reported: AtomicBool::new(false),
                 pinned_leaders: pinned,
                 stop,
                 tasks: TaskTracker::new(),
                 initial_members: RwLock::default(),
                 bootstrap_layout_digest: Mutex::default(),
-                replica_lock: tokio::sync::Mutex::default(),
+                replica_open_close_lock: tokio::sync::Mutex::default(),
             });
             if let Err(error) = inner.threads.on_runtime(inner.start_services(listener, log_failed)).await {
                 inner.shutdown().await;
@@ -117,15 +117,15 @@ impl NodeInner {
         let node = self;
         if !node.log()?.group_ids().is_empty() {
             // Without data the node may still join the cluster, but not bootstrap one.
-            node.check_no_cluster_conflict()?;
+            node.check_not_in_other_cluster()?;
         }
         // This task stops the node if it runs on an older copy of its data directory.
-        let counter_task = CounterTask::open(node.clone())?;
+        let old_copy_detector = OldCopyDetector::open(node.clone())?;
         node.open_replicas().await?;
         // Move the listener from the caller's runtime to the node's own.
         let listener = listener.into_std().and_then(TcpListener::from_std);
         let listener = listener.map_err(|e| Error::io("take over the port for peers", e))?;
-        let service = Server::service(node.clone(), node.counters.clone(), node.stop.clone());
+        let service = Server::service(node.clone(), node.directory_counters.clone(), node.stop.clone());
         let (connection_sender, incoming) = mpsc::channel(16);
         let acceptor = Acceptor::new(node.config.transport.clone(), node.config.partitions);
         node.tasks.spawn(acceptor.run(listener, connection_sender, node.stop.clone()));
@@ -156,7 +156,7 @@ impl NodeInner {
                 inner.report_fatal(format!("the log failed: {error}"));
             }
         });
-        node.tasks.spawn(counter_task.run());
+        node.tasks.spawn(old_copy_detector.run());
         node.tasks.spawn(balance::run(node.clone()));
         node.tasks.spawn(elections::run(node.clone()));
         // Announces a new address of this node, and writes changed addresses into memberships.
@@ -179,7 +179,7 @@ impl NodeInner {
         // A partition's file `CURRENT` names its replica on this node. Replica id 0 means that it was deleted.
         let stored =
             (0..self.config.partitions).filter_map(|partition| self.group_dir(partition).read_current_file().ok()?);
-        self.store_resources.check_file_limit(stored.filter(|current| current.replica_id != 0).count())?;
+        self.store_resources.check_open_file_limit(stored.filter(|current| current.replica_id != 0).count())?;
         let log_group_ids = self.log()?.group_ids();
         for group in &self.groups {
             let partition = group.partition;
@@ -188,7 +188,7 @@ impl NodeInner {
             // Each replica that a partition has had here has its own group id in the shared log, numbered by its
             // incarnation. Replica id 0 means that the latest one was deleted too.
             let first_live_log_group =
-                log_group_id(partition, current.incarnation + u32::from(current.replica_id == 0));
+                log_group_id(partition, current.replicas_created + u32::from(current.replica_id == 0));
             for deleted in log_group_ids
                 .iter()
                 .copied()
@@ -226,7 +226,7 @@ impl NodeInner {
     /// See [`Node::drain`](crate::Node::drain).
     pub(crate) fn drain(self: &Arc<Self>) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
-            self.set_draining(true);
+            self.set_draining_leadership(true);
             let timeout = Duration::from_secs(30);
             tokio::time::timeout(timeout, self.give_up_leadership()).await.map_err(|_| {
                 ChangeError::TimedOut(format!("this node still leads after {timeout:?}: no other voter is ready"))
@@ -248,7 +248,7 @@ impl NodeInner {
             let is_only_voter = |partition: &u32| {
                 self.groups[*partition as usize].placement().is_some_and(|placement| placement.voters.len() == 1)
             };
-            if !led_nothing && still_led.iter().all(is_only_voter) && self.has_partial_placement() {
+            if !led_nothing && still_led.iter().all(is_only_voter) && self.not_all_members_vote_everywhere() {
                 return Err(ChangeError::Refused(format!("this node is the only voter of partitions {still_led:?}")));
             }
             tokio::time::sleep(self.config.timing.heartbeat).await;
@@ -257,20 +257,20 @@ impl NodeInner {
 
     /// Returns whether this node should lead only groups that no other node can lead.
     pub(crate) fn avoids_leadership(&self) -> bool {
-        self.draining.load(Ordering::Relaxed)
-            || self.is_disk_full.load(Ordering::Relaxed)
-            || *self.candidacy.borrow() != Candidacy::Willing
+        self.is_draining_leadership.load(Ordering::Relaxed)
+            || self.is_disk_nearly_full.load(Ordering::Relaxed)
+            || *self.willingness_to_lead.borrow() != WillingnessToLead::Willing
     }
 
-    pub(crate) fn set_draining(&self, draining: bool) {
-        self.draining.store(draining, Ordering::Relaxed);
+    pub(crate) fn set_draining_leadership(&self, draining: bool) {
+        self.is_draining_leadership.store(draining, Ordering::Relaxed);
     }
 
     /// Sends an admin request to the leader of each group in turn.
     pub(crate) fn send_to_all_leaders(self: &Arc<Self>, action: Action) -> BoxFuture<'_, Result<(), ChangeError>> {
         async move {
             let mut partitions: Vec<u32> = (0..self.config.partitions).collect();
-            if matches!(action, Action::Remove(_)) && self.has_partial_placement() {
+            if matches!(action, Action::Remove(_)) && self.not_all_members_vote_everywhere() {
                 // Do partition 0 last. A node that has left it no longer learns the leaders of other partitions, and is
                 // unknown to the nodes that share no other partition with it.
                 partitions.rotate_left(1);
@@ -346,7 +346,7 @@ impl NodeInner {
             node.stop.cancel();
             let mut closing = Vec::new();
             for group in &node.groups {
-                let _guard = node.replica_lock.lock().await;
+                let _guard = node.replica_open_close_lock.lock().await;
                 let replica = group.running_replica().ok();
                 group.set_replica_and_health(None, Health::Stopped);
                 if let Some(replica) = replica {
@@ -376,8 +376,11 @@ impl NodeInner {
 /// Locks and checks the data directory, recovers the log, and creates the resources of the stores. Blocks.
 fn open_storage(config: &Config) -> Result<(DataDirectory, Log, StoreResources), Error> {
     let mut data_directory = DataDirectory::open(&config.dir, &config.cluster, config.member.node, config.partitions)?;
-    let io: Box<dyn LogIo> =
-        if config.sync_delay.is_zero() { Box::new(FileIo) } else { Box::new(SlowSync(config.sync_delay)) };
+    let io: Box<dyn LogIo> = if config.simulated_sync_delay.is_zero() {
+        Box::new(FileIo)
+    } else {
+        Box::new(SlowSyncIo(config.simulated_sync_delay))
+    };
     let log = Log::open(data_directory.log_dir(), config.log.clone(), io)?;
     // Checks that every group in the log has its replica, or writes the file `NODE` into a new directory.
     data_directory.finish_opening(&log.group_ids())?;

@@ -1,8 +1,8 @@
 //! Removes overwritten and deleted data of a partition from the files of this node. It has two stages:
 //!
 //! 1. A [`RowScrub`] compacts the rows, and stores in them the index of the last entry that it has covered.
-//! 2. [`Node::scrub_files`] waits until the log is purged up to that index and older checkpoints are gone. It then
-//!    replaces the files of the log, and stores the index in the file `SCRUBBED`.
+//! 2. [`Node::scrub_log_and_checkpoints`] waits until the log is purged up to that index and older checkpoints are
+//!    gone. It then replaces the files of the log, and stores the index in the file `SCRUBBED`.
 //!
 //! Each index is stored after its work, so an interrupted stage is repeated. A leader never purges entries for a scrub
 //! that a responding follower needs. Errors are texts for an operator, and a later attempt may succeed.
@@ -34,7 +34,7 @@ pub struct ScrubProgress {
     /// The rows have no data that an entry up to this index has removed.
     pub rows_scrubbed_index: u64,
     /// No file has data that an entry up to this index has removed. At most `rows_scrubbed_index`.
-    pub files_scrubbed_index: u64,
+    pub all_files_scrubbed_index: u64,
     /// Since when the partition has had abandoned files: the log of a deleted replica, or an unfinished snapshot
     /// transfer. No log entry updates them, so they may still have data that was erased elsewhere.
     pub abandoned_files_since: Option<SystemTime>,
@@ -64,8 +64,12 @@ impl<M: StateMachine> Node<M> {
     /// Runs the second stage. If it fails for one partition, it still finishes the others.
     ///
     /// If it `is_urgent`, a leader does not keep the log for a follower that is down, which then needs a snapshot.
-    pub fn scrub_files(&self, partitions: Vec<u32>, is_urgent: bool) -> BoxFuture<'static, Result<(), String>> {
-        scrub_files(self.inner.clone(), partitions, is_urgent).boxed()
+    pub fn scrub_log_and_checkpoints(
+        &self,
+        partitions: Vec<u32>,
+        is_urgent: bool,
+    ) -> BoxFuture<'static, Result<(), String>> {
+        scrub_log_and_checkpoints(self.inner.clone(), partitions, is_urgent).boxed()
     }
 }
 
@@ -76,19 +80,19 @@ fn scrub_progress(node: &NodeInner, partition: u32) -> Result<ScrubProgress, Str
     let group_dir = node.group_dir(partition);
     let modified = |path: &Path| path.metadata().and_then(|found| found.modified()).ok();
     let Some(current) = group_dir.read_current_file().map_err(error_text)? else { return Ok(ScrubProgress::default()) };
-    let files = group_dir.scrubbed_index(&current);
+    let files_index = group_dir.files_scrubbed_index(&current);
     // Replica id 0 means that the replica was deleted.
     if current.replica_id == 0 {
-        let abandoned = modified(&group_dir.current_file_path()).filter(|_| files.is_none());
+        let abandoned = modified(&group_dir.current_file_path()).filter(|_| files_index.is_none());
         return Ok(ScrubProgress { abandoned_files_since: abandoned, ..ScrubProgress::default() });
     }
     let replica = node.group(partition)?.running_replica()?;
-    let rows_index = replica.rows.store().scrubbed_index().map_err(error_text)?;
+    let rows_index = replica.rows.store().rows_scrubbed_index().map_err(error_text)?;
     let abandoned = modified(&group_dir.incoming_snapshot_dir())
         .filter(|_| !replica.rows.progress.is_receiving_snapshot.load(Ordering::Acquire));
     Ok(ScrubProgress {
         rows_scrubbed_index: rows_index,
-        files_scrubbed_index: rows_index.min(files.unwrap_or(0)),
+        all_files_scrubbed_index: rows_index.min(files_index.unwrap_or(0)),
         abandoned_files_since: abandoned,
     })
 }
@@ -97,8 +101,14 @@ impl RowScrub {
     fn begin(node: Arc<NodeInner>, partition: u32, ranges: &KeyRangesFn) -> Result<RowScrub, String> {
         let (current, store) = current_store(&node, partition)?;
         let index = store.applied_state().map_err(error_text)?.applied_index();
-        let steps = store.begin_scrub(&ranges(&store)?).map_err(error_text)?;
-        Ok(RowScrub { node, partition, current_file: current, applied_index: index, remaining_ranges: steps })
+        let ranges_to_compact = store.begin_scrub(&ranges(&store)?).map_err(error_text)?;
+        Ok(RowScrub {
+            node,
+            partition,
+            current_file: current,
+            applied_index: index,
+            remaining_ranges: ranges_to_compact,
+        })
     }
 
     /// Rewrites a few hundred megabytes. Returns `None` when the stage has finished. Blocks.
@@ -118,12 +128,12 @@ struct FileScrub {
     partition: u32,
     current_file: CurrentFile,
     /// The index up to which its rows are scrubbed; 0 for a deleted replica.
-    index: u64,
+    rows_scrubbed_index: u64,
     /// The files and directories that are older than the end of the first stage, and still exist.
     old_files: Vec<PathBuf>,
 }
 
-async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool) -> Result<(), String> {
+async fn scrub_log_and_checkpoints(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool) -> Result<(), String> {
     let mut waiting = Vec::new();
     let mut ready = Vec::new();
     let mut result = Ok(());
@@ -152,7 +162,8 @@ async fn scrub_files(node: Arc<NodeInner>, partitions: Vec<u32>, is_urgent: bool
             ready
                 .iter()
                 .try_for_each(|file_scrub| {
-                    node.group_dir(file_scrub.partition).set_scrubbed_index(&file_scrub.current_file, file_scrub.index)
+                    node.group_dir(file_scrub.partition)
+                        .set_files_scrubbed_index(&file_scrub.current_file, file_scrub.rows_scrubbed_index)
                 })
                 .map_err(error_text)
         };
@@ -178,7 +189,7 @@ impl FileScrub {
                     progress.is_receiving_snapshot.store(false, Ordering::Release);
                     removed.map_err(error_text)?;
                 }
-                let index = store.scrubbed_index().map_err(error_text)?;
+                let index = store.rows_scrubbed_index().map_err(error_text)?;
                 progress.scrub_purge_index.fetch_max(index, Ordering::Relaxed);
                 if is_urgent {
                     progress.urgent_scrub_purge_index.fetch_max(index, Ordering::Relaxed);
@@ -186,7 +197,12 @@ impl FileScrub {
                 (current, index)
             }
         };
-        Ok(FileScrub { partition, old_files: old_files(node, partition, &current)?, current_file: current, index })
+        Ok(FileScrub {
+            partition,
+            old_files: old_files(node, partition, &current)?,
+            current_file: current,
+            rows_scrubbed_index: index,
+        })
     }
 
     /// Fails while a file other than those of the log may have the data, or the log still needs it.
@@ -198,11 +214,12 @@ impl FileScrub {
         if let Some(file) = self.old_files.first() {
             return Err(format!("{} is still in use, such as by a backup or a copy to another node", file.display()));
         }
-        let mut log = node.log().map_err(error_text)?.group(log_group_id(partition, self.current_file.incarnation));
+        let mut log =
+            node.log().map_err(error_text)?.group(log_group_id(partition, self.current_file.replicas_created));
         let state = log.get_log_state().await.map_err(error_text)?;
         let is_log_purged = match self.current_file.replica_id {
             0 => state.last_log_id.is_none(),
-            _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.index,
+            _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.rows_scrubbed_index,
         };
         if is_log_purged { Ok(()) } else { Err("its log is kept for a follower that is behind or down".into()) }
     }
@@ -239,7 +256,7 @@ fn unchanged_store(node: &NodeInner, partition: u32, expected: &CurrentFile) -> 
 
 /// Both stages write new files before they delete the old ones.
 fn check_disk_space(node: &NodeInner) -> Result<(), String> {
-    if node.is_disk_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
+    if node.is_disk_nearly_full.load(Ordering::Relaxed) { Err("the disk is nearly full".into()) } else { Ok(()) }
 }
 
 async fn blocking<T: Send + 'static>(

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::placement::GroupView;
+use crate::group::placement::KnownLeaderAndMembers;
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -68,7 +68,11 @@ pub(crate) async fn skip_on_all_members(
 
 /// Records a skip on this node.
 pub(crate) fn record_local_skip(node: &NodeInner, group: &GroupInner, entry: EntryName) -> Result<(), String> {
-    group.skipped_entries.record_skip(&node.identity.state_dir(group.partition), entry.index, entry.digest)?;
+    group.skipped_entries.record_skip(
+        &node.data_directory.partition_dir(group.partition),
+        entry.index,
+        entry.digest,
+    )?;
     tracing::warn!(partition = group.partition, index = entry.index, "skipping an entry at an operator's request");
     Ok(())
 }
@@ -109,7 +113,7 @@ async fn is_skipped(node: &Arc<NodeInner>, group: &GroupInner, entry: EntryName)
 }
 
 async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName) -> Result<(), String> {
-    let _guard = node.replica_lock.lock().await;
+    let _guard = node.replica_open_close_lock.lock().await;
     if node.stop.is_cancelled() || !matches!(group.health(), Health::Halted(_)) {
         return Ok(());
     }
@@ -136,13 +140,13 @@ fn cluster_members(node: &NodeInner, group: &GroupInner) -> BTreeMap<u64, Member
 /// Returns the nodes that have a replica of the group, and those of them that vote.
 async fn replica_nodes_and_voters(node: &Arc<NodeInner>, group: &GroupInner) -> (BTreeMap<u64, Member>, BTreeSet<u64>) {
     let mut members = cluster_members(node, group);
-    if node.has_partial_placement() {
+    if node.not_all_members_vote_everywhere() {
         // Not every node has a replica. There is no leader to ask, so the newest membership that any node has is used.
         // The value in `Describe` is ignored.
         let all: Vec<Member> = members.values().cloned().collect();
         let requests = all.iter().map(|to| node.send_admin(to, group.partition, Action::Describe(true), REPLY_TIMEOUT));
         let replies = futures::future::join_all(requests).await;
-        let views = replies.into_iter().filter_map(|reply| GroupView::try_from(reply.ok()?.group?).ok());
+        let views = replies.into_iter().filter_map(|reply| KnownLeaderAndMembers::try_from(reply.ok()?.group?).ok());
         if let Some(newest) = views.map(|view| view.membership).max_by_key(|membership| *membership.log_id()) {
             members.retain(|id, _| newest.nodes().any(|(_, member)| member.node == *id));
             return (members, newest.voter_ids().map(node_of_replica).collect());

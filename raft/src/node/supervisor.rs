@@ -65,8 +65,8 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             let now = Instant::now();
             death_times.retain(|at| now.duration_since(*at) < REBUILD_WINDOW);
             death_times.push_back(now);
-            group.rebuilds.fetch_add(1, Ordering::Relaxed);
-            metrics::count_replica_rebuild(group.partition);
+            group.replica_restart_count.fetch_add(1, Ordering::Relaxed);
+            metrics::count_replica_restart(group.partition);
             if death_times.len() > REBUILDS_MAX {
                 let minutes = REBUILD_WINDOW.as_secs() / 60;
                 let times = death_times.len();
@@ -89,7 +89,7 @@ async fn run(node: Arc<NodeInner>, group: Arc<GroupInner>, mut replica: Arc<Runn
             }
         };
         // A shutdown during the rebuild found no replica to stop, so stop it here.
-        let guard = node.replica_lock.lock().await;
+        let guard = node.replica_open_close_lock.lock().await;
         if node.stop.is_cancelled() {
             drop(guard);
             return replica.stop().await;
@@ -203,8 +203,11 @@ mod tests {
     async fn node_of(machine: impl Fn(u32) -> Last + Send + Sync + 'static) -> (Node<Last>, Member, TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let member =
-            Member { node: 1, endpoint: "client:1".into(), peer_endpoint: listener.local_addr().unwrap().to_string() };
+        let member = Member {
+            node: 1,
+            client_endpoint: "client:1".into(),
+            peer_endpoint: listener.local_addr().unwrap().to_string(),
+        };
         let mut config = Config::new("test", member.clone(), dir.path());
         config.partitions = 1;
         config.log.segment_bytes = 1 << 20;
@@ -218,7 +221,7 @@ mod tests {
     async fn a_dead_core_is_rebuilt_a_limited_number_of_times() {
         let (node, _, _dir) = node().await;
         let group = node.group(0).unwrap();
-        let mut leadership = group.leadership();
+        let mut leadership = group.watch_leadership();
         for round in 0..=REBUILDS_MAX {
             let led = leadership.wait_for(|l| l.we_lead);
             let term = tokio::time::timeout(LIMIT, led).await.unwrap().unwrap().term;
@@ -235,7 +238,7 @@ mod tests {
         let died = tokio::time::timeout(LIMIT, fatal.wait_for(|f| f.is_some())).await;
         let reason = died.unwrap().unwrap().clone().unwrap();
         assert!(reason.contains("partition 0"), "{reason}");
-        assert_eq!(group.status().rebuilds, REBUILDS_MAX as u64 + 1);
+        assert_eq!(group.status().replica_restart_count, REBUILDS_MAX as u64 + 1);
         node.shutdown().await;
     }
 
@@ -263,7 +266,7 @@ mod tests {
         let _logging = tracing::subscriber::set_default(errors.with_writer(move || writer.clone()).finish());
         let (node, _, _dir) = node().await;
         let group = node.group(0).unwrap();
-        let term = group.leadership().wait_for(|l| l.we_lead).await.unwrap().term;
+        let term = group.watch_leadership().wait_for(|l| l.we_lead).await.unwrap().term;
         let replica = group.inner.running_replica().unwrap();
         group.inner.set_replica_and_health(None, Health::Stopped);
         replica.stop().await;
@@ -272,7 +275,11 @@ mod tests {
         assert!(replica.vote(ballot()).await.is_err());
         assert!(replica.pre_vote(ballot()).await.is_err());
         assert!(
-            replica.read_barrier.wait(0, group.inner.lease(&replica), replica.core_gate.clone(), LIMIT).await.is_err()
+            replica
+                .read_barrier
+                .wait(0, group.inner.leader_lease(&replica), replica.core_shutdown_gate.clone(), LIMIT)
+                .await
+                .is_err()
         );
         assert_eq!(*logged.0.lock(), "");
 
@@ -322,7 +329,7 @@ mod tests {
         };
         let (node, _, _dir) = node_of(machine).await;
         let group = node.group(0).unwrap().clone();
-        let term = group.leadership().wait_for(|l| l.we_lead).await.unwrap().term;
+        let term = group.watch_leadership().wait_for(|l| l.we_lead).await.unwrap().term;
         let entry = tokio::spawn({
             let group = group.clone();
             async move { group.propose(term, Bytes::from_static(b"slow")).await }
@@ -349,7 +356,7 @@ mod tests {
     async fn a_replica_with_unreadable_rows_stays_halted() {
         let (node, _, _dir) = node().await;
         let group = node.group(0).unwrap();
-        let mut leadership = group.leadership();
+        let mut leadership = group.watch_leadership();
         tokio::time::timeout(LIMIT, leadership.wait_for(|l| l.we_lead)).await.unwrap().unwrap();
         group.halt("wrong checksum").await;
         tokio::time::timeout(LIMIT, leadership.wait_for(|l| !l.we_lead)).await.unwrap().unwrap();
@@ -361,7 +368,7 @@ mod tests {
         assert!(group.store().is_none() && group.read_barrier().await.is_err());
         group.halt("again").await;
         assert!(matches!(group.status().health, Health::Halted(reason) if reason.contains("wrong checksum")));
-        assert_eq!(group.status().rebuilds, 0);
+        assert_eq!(group.status().replica_restart_count, 0);
         node.shutdown().await;
     }
 
@@ -380,7 +387,7 @@ mod tests {
     async fn a_deposed_leader_cannot_replace_a_replica() {
         let (node, member, _dir) = node().await;
         let group = node.group(0).unwrap();
-        let mut leadership = group.leadership();
+        let mut leadership = group.watch_leadership();
         let deposed = leadership.wait_for(|l| l.we_lead).await.unwrap().term;
         let _ = group.inner.running_replica().unwrap().raft.external_request(|_| panic!("on purpose")).await;
         let term = leadership.wait_for(|l| l.we_lead && l.term > deposed).await.unwrap().term;

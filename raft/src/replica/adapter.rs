@@ -16,7 +16,7 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::error::{Error, StoreError};
 use crate::files::sync_dir;
-use crate::replica::apply::{AnyMachine, Applier, ReplicaFailure};
+use crate::replica::apply::{Applier, ReplicaFailure, TypeErasedStateMachine};
 use crate::replica::progress::{LogHold, ReplicaProgress};
 use crate::store::{AppliedState, CompactionFilter, CurrentFile, GroupDir, Store, StoreResources};
 use crate::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -70,7 +70,7 @@ impl ReplicaRows {
         group_dir: GroupDir,
         current: CurrentFile,
         store_resources: StoreResources,
-        machine: &dyn AnyMachine,
+        machine: &dyn TypeErasedStateMachine,
     ) -> Result<Arc<ReplicaRows>, Error> {
         let filter = ReplaceableFilter::default();
         filter.set(machine.compaction_filter());
@@ -104,7 +104,7 @@ impl ReplicaRows {
     /// Creates a checkpoint of the current rows, which is deleted when dropped. Blocks.
     pub(crate) fn create_checkpoint_dir(self: &Arc<Self>) -> io::Result<CheckpointWithState> {
         let checkpoint_number = self.next_checkpoint_number.fetch_add(1, Ordering::Relaxed);
-        let dir = self.group_dir.outgoing_checkpoint_dir(checkpoint_number)?;
+        let dir = self.group_dir.prepare_outgoing_checkpoint_path(checkpoint_number)?;
         self.store().create_checkpoint(&dir).map_err(io::Error::other)?;
         let checkpoint = CheckpointDir { dir };
         // Read the metadata from the checkpoint itself, so that it always matches the files that are sent.
@@ -242,24 +242,24 @@ impl RaftStateMachine<TypeConfig> for StateMachineAdapter {
             return Err(io::Error::other("a replica cannot install its own rows"));
         };
         let rows = self.rows.clone();
-        let announced = meta.clone();
-        let store = tokio::task::spawn_blocking(move || rows.install_snapshot_files(&dir, &announced))
+        let announced_meta = meta.clone();
+        let store = tokio::task::spawn_blocking(move || rows.install_snapshot_files(&dir, &announced_meta))
             .await
             .map_err(io::Error::other)??;
-        self.applier.load_store(store.clone()).await.map_err(|e| self.record_failure(e))?;
+        self.applier.switch_to_store(store.clone()).await.map_err(|e| self.record_failure(e))?;
         let replaced = std::mem::replace(&mut *self.rows.store.write(), store);
         replaced.delete_on_close();
         drop(replaced);
         // Publish only now, because a task that waits for the index reads the store next.
         self.applier.publish_applied_index(meta.last_log_id.map_or(0, |id| id.index));
         let applied_state = AppliedState { last_applied: meta.last_log_id, membership: meta.last_membership.clone() };
-        self.rows.progress.record_checkpoint(applied_state, self.rows.progress.applied_bytes());
+        self.rows.progress.record_checkpoint(applied_state, self.rows.progress.bytes_applied_since_start());
         metrics::count_snapshot_installed(self.rows.partition);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<SnapshotWithMeta>, io::Error> {
-        let applied_state = self.rows.progress.checkpoint_state();
+        let applied_state = self.rows.progress.applied_state_at_last_checkpoint();
         let Some(last) = applied_state.last_applied else {
             return Ok(None);
         };
@@ -285,10 +285,10 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     async fn build_snapshot(&mut self) -> Result<SnapshotWithMeta, io::Error> {
         let started = std::time::Instant::now();
         let rows = self.rows.clone();
-        let (view, applied_state, bytes) = tokio::task::spawn_blocking(move || {
+        let (view, applied_state, applied_bytes) = tokio::task::spawn_blocking(move || {
             let store = rows.store();
             // Take the view before the flush, so that all of it is on disk when the flush returns.
-            let bytes = rows.progress.applied_bytes();
+            let bytes = rows.progress.bytes_applied_since_start();
             let view = store.snapshot();
             let applied_state = view.applied_state()?;
             crash::point("checkpoint-begun");
@@ -306,7 +306,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         let last = applied_state.applied_index();
         // A snapshot installed in the meantime may be ahead. The checkpoint index never moves back.
         if last >= self.rows.progress.checkpoint_index() {
-            self.rows.progress.record_checkpoint(applied_state.clone(), bytes);
+            self.rows.progress.record_checkpoint(applied_state.clone(), applied_bytes);
         }
         crash::point("checkpoint-marked");
         self.applier.notify_flushed(view);

@@ -23,7 +23,7 @@ use crate::{crash, metrics};
 type Reply = Box<dyn Any + Send + Sync>;
 
 /// A [`StateMachine`] with its reply type erased. The proposer downcasts the reply.
-pub(crate) trait AnyMachine: Send {
+pub(crate) trait TypeErasedStateMachine: Send {
     fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<Reply>, Halt>;
     fn on_batch_written(&mut self, store: &Store);
     fn on_store_opened(&mut self, store: &Store) -> Result<(), Halt>;
@@ -33,7 +33,7 @@ pub(crate) trait AnyMachine: Send {
 
 pub(crate) struct TypeEraser<M>(pub(crate) M);
 
-impl<M: StateMachine> AnyMachine for TypeEraser<M> {
+impl<M: StateMachine> TypeErasedStateMachine for TypeEraser<M> {
     fn apply(&mut self, store: &Store, entries: &[CommittedEntry], batch: &mut Batch) -> Result<Vec<Reply>, Halt> {
         let replies = self.0.apply(store, entries, batch)?;
         Ok(replies.into_iter().map(|reply| Box::new(reply) as Reply).collect())
@@ -79,12 +79,12 @@ pub(crate) struct Applier {
 }
 
 impl Applier {
-    /// Call [`load_store`](Self::load_store) before applying entries. The returned receiver closes when all handles are
-    /// dropped and the last job has ended.
+    /// Call [`switch_to_store`](Self::switch_to_store) before applying entries. The returned receiver closes when all
+    /// handles are dropped and the last job has ended.
     pub(crate) fn new(
         pool: Arc<ApplyPool>,
         partition: u32,
-        machine: Box<dyn AnyMachine>,
+        machine: Box<dyn TypeErasedStateMachine>,
         store: Store,
         progress: Arc<ReplicaProgress>,
         applied_index: watch::Sender<u64>,
@@ -130,8 +130,8 @@ impl Applier {
     }
 
     /// Switches to another store. The caller then exposes it to readers and publishes its applied index.
-    pub(crate) async fn load_store(&self, store: Store) -> Result<(), ReplicaFailure> {
-        self.run(JobSize::Large, |worker| worker.load_store(store)).await
+    pub(crate) async fn switch_to_store(&self, store: Store) -> Result<(), ReplicaFailure> {
+        self.run(JobSize::Large, |worker| worker.switch_to_store(store)).await
     }
 
     /// Notifies the state machine that everything in `durable` is on disk. Does not wait for a running apply.
@@ -151,7 +151,7 @@ impl Applier {
 }
 
 struct ApplyWorker {
-    machine: Box<dyn AnyMachine>,
+    machine: Box<dyn TypeErasedStateMachine>,
     store: Store,
     progress: Arc<ReplicaProgress>,
     applied_index: watch::Sender<u64>,
@@ -162,7 +162,7 @@ struct ApplyWorker {
 }
 
 impl ApplyWorker {
-    fn load_store(&mut self, store: Store) -> Result<(), ReplicaFailure> {
+    fn switch_to_store(&mut self, store: Store) -> Result<(), ReplicaFailure> {
         let applied_state = store.applied_state()?;
         let index = applied_state.applied_index();
         self.skipped_entries.forbid_skips_up_to(index);
@@ -194,7 +194,7 @@ impl ApplyWorker {
     fn apply(&mut self, mut entries: Vec<EntryResponder<TypeConfig>>) -> Result<(), ReplicaFailure> {
         let Some(last) = entries.last().map(|(entry, _)| entry.log_id) else { return Ok(()) };
         self.skipped_entries.forbid_skips_up_to(last.index);
-        self.skipped_entries.blank_skipped(entries.iter_mut().map(|(entry, _)| entry));
+        self.skipped_entries.replace_skipped_with_blanks(entries.iter_mut().map(|(entry, _)| entry));
         let mut membership = None;
         let mut committed = Vec::with_capacity(entries.len());
         let mut responders = Vec::with_capacity(entries.len());

@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 use crate::error::ReadError;
 use crate::replica::Lease;
-use crate::replica::gate::CoreGate;
+use crate::replica::gate::CoreShutdownGate;
 
 type Waiter = oneshot::Sender<Result<u64, ReadError>>;
 
@@ -35,7 +35,7 @@ impl ReadBarrier {
         &self,
         partition: u32,
         lease: Lease,
-        gate: Arc<CoreGate>,
+        gate: Arc<CoreShutdownGate>,
         timeout: Duration,
     ) -> Result<u64, ReadError> {
         let (tx, rx) = oneshot::channel();
@@ -56,7 +56,7 @@ async fn run_checks(
     partition: u32,
     queue: Arc<Mutex<WaitingReaders>>,
     lease: Lease,
-    gate: Arc<CoreGate>,
+    gate: Arc<CoreShutdownGate>,
     timeout: Duration,
 ) {
     loop {
@@ -69,7 +69,7 @@ async fn run_checks(
             std::mem::take(&mut queue.for_next_check)
         };
         // Every call to openraft goes through the gate, which is closed before the replica stops.
-        let confirmed = tokio::time::timeout(timeout, gate.call(lease.read_barrier()));
+        let confirmed = tokio::time::timeout(timeout, gate.run_unless_closed(lease.read_barrier()));
         let outcome = match confirmed.await {
             Err(_) => Err(ReadError::NoQuorum),
             Ok(Ok(index)) => Ok(index),

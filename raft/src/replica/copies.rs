@@ -38,7 +38,7 @@ pub struct CopyStatus {
 
 /// The copies of one replica, by the id of the receiving replica.
 #[derive(Default)]
-pub(crate) struct OutgoingCopies(Mutex<BTreeMap<u64, CopyState>>);
+pub(crate) struct ReplicasBeingFilled(Mutex<BTreeMap<u64, CopyState>>);
 
 #[derive(Default)]
 struct CopyState {
@@ -81,12 +81,12 @@ struct CopyFailure {
 
 /// One attempt to send a snapshot.
 pub(crate) struct SnapshotAttempt<'a> {
-    copies: &'a OutgoingCopies,
+    copies: &'a ReplicasBeingFilled,
     target: u64,
     ended: CancellationToken,
 }
 
-impl OutgoingCopies {
+impl ReplicasBeingFilled {
     /// Begins to send the snapshot that ends at `index`.
     pub(crate) fn begin_attempt(&self, target: u64, index: u64) -> SnapshotAttempt<'_> {
         let ended = CancellationToken::new();
@@ -106,8 +106,8 @@ impl OutgoingCopies {
     }
 
     /// Stops the transfer and the appends to `target` for a while, and releases the log that it needs.
-    pub(crate) fn fail(&self, target: u64, reason: String, now: Instant) {
-        self.0.lock().entry(target).or_default().fail(reason, now);
+    pub(crate) fn fail_and_pause(&self, target: u64, reason: String, now: Instant) {
+        self.0.lock().entry(target).or_default().fail_and_pause(reason, now);
     }
 
     /// Returns the reason why the copy to `target` has failed.
@@ -116,7 +116,7 @@ impl OutgoingCopies {
     }
 
     /// Returns whether neither entries nor a snapshot may be sent to `target`.
-    pub(crate) fn is_paused(&self, target: u64, now: Instant) -> bool {
+    pub(crate) fn is_replication_paused(&self, target: u64, now: Instant) -> bool {
         let copies = self.0.lock();
         copies
             .get(&target)
@@ -168,7 +168,7 @@ impl CopyState {
         }
     }
 
-    fn fail(&mut self, reason: String, now: Instant) {
+    fn fail_and_pause(&mut self, reason: String, now: Instant) {
         self.set_stage(CopyStage::Waiting);
         let pause = self.failure.as_ref().map_or(PAUSE_MIN, |earlier| (earlier.pause * 2).min(PAUSE_MAX));
         self.broken_attempts = 0;
@@ -223,11 +223,11 @@ impl SnapshotAttempt<'_> {
     }
 
     /// Ends the attempt with an error that counts towards the failure of the copy. Dropping it does not count.
-    pub(crate) fn record_broken(self, reason: &str, now: Instant) {
+    pub(crate) fn record_transfer_failure(self, reason: &str, now: Instant) {
         self.update(|receiver| {
             receiver.broken_attempts += 1;
             if receiver.broken_attempts >= ATTEMPTS_MAX {
-                receiver.fail(format!("its snapshot failed {ATTEMPTS_MAX} times, last: {reason}"), now);
+                receiver.fail_and_pause(format!("its snapshot failed {ATTEMPTS_MAX} times, last: {reason}"), now);
             }
         });
     }
@@ -253,14 +253,14 @@ mod tests {
 
     use super::*;
 
-    fn progress(copies: &OutgoingCopies, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
+    fn progress(copies: &ReplicasBeingFilled, now: Instant) -> Vec<(u64, u64, Option<u64>)> {
         let copies = copies.status(now, |_| false).into_iter();
         copies.map(|copy| (copy.sent_bytes, copy.total_bytes, copy.time_left.map(|left| left.as_secs()))).collect()
     }
 
     #[test]
     fn the_time_left_follows_the_rate_of_this_attempt() {
-        let copies = OutgoingCopies::default();
+        let copies = ReplicasBeingFilled::default();
         let begun = Instant::now();
         let transfer = copies.begin_attempt(2, 40);
         assert_eq!(progress(&copies, begun), [], "the receiver may be down");
@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_copy_needs_the_log_until_it_is_over() {
-        let copies = OutgoingCopies::default();
+        let copies = ReplicasBeingFilled::default();
         let earlier = copies.begin_attempt(2, 40);
         let later = copies.begin_attempt(2, 50);
         drop(earlier);
@@ -290,12 +290,13 @@ mod tests {
 
     #[test]
     fn failures_stop_the_transfer_and_lengthen_the_pause() {
-        let copies = OutgoingCopies::default();
+        let copies = ReplicasBeingFilled::default();
         let now = Instant::now();
-        let pause = || (0..).find(|seconds| !copies.is_paused(2, now + Duration::from_secs(*seconds))).unwrap();
+        let pause =
+            || (0..).find(|seconds| !copies.is_replication_paused(2, now + Duration::from_secs(*seconds))).unwrap();
         for _ in 0..ATTEMPTS_MAX {
             assert_eq!((copies.failure_reason(2), pause()), (None, 0));
-            copies.begin_attempt(2, 40).record_broken("no space", now);
+            copies.begin_attempt(2, 40).record_transfer_failure("no space", now);
         }
         assert_eq!(
             (copies.failure_reason(2).unwrap().as_str(), pause()),
@@ -304,7 +305,7 @@ mod tests {
         for expected in [4, 8, 16, 30, 30] {
             let transfer = copies.begin_attempt(2, 40);
             assert!(transfer.wait_until_abandoned().now_or_never().is_none());
-            copies.fail(2, "too much log".into(), now);
+            copies.fail_and_pause(2, "too much log".into(), now);
             assert!(transfer.wait_until_abandoned().now_or_never().is_some());
             assert_eq!((pause(), copies.snapshot_indexes().len()), (expected, 0));
         }

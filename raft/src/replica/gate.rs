@@ -16,12 +16,12 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 use crate::types::TypeConfig;
 
 #[derive(Default)]
-pub(crate) struct CoreGate {
+pub(crate) struct CoreShutdownGate {
     closed: CancellationToken,
     callers: TaskTracker,
 }
 
-impl CoreGate {
+impl CoreShutdownGate {
     /// Keeps the core running until the token is dropped, for a call that must not be cancelled. Fails if the gate is
     /// closed.
     pub(crate) fn enter(&self) -> Result<TaskTrackerToken, Fatal<TypeConfig>> {
@@ -31,7 +31,7 @@ impl CoreGate {
     }
 
     /// Runs a call into the core, and cancels it when the gate closes.
-    pub(crate) async fn call<T, E>(&self, call: impl Future<Output = Result<T, E>>) -> Result<T, E>
+    pub(crate) async fn run_unless_closed<T, E>(&self, call: impl Future<Output = Result<T, E>>) -> Result<T, E>
     where
         E: From<Fatal<TypeConfig>>,
     {
@@ -83,18 +83,18 @@ mod tests {
 
     #[tokio::test]
     async fn closing_cancels_a_call_even_if_it_is_not_polled() {
-        let gate = CoreGate::default();
-        assert_eq!(gate.call(future::ready::<Outcome>(Ok(()))).await, Ok(()));
-        let mut waiting = pin!(gate.call(future::pending::<Outcome>()));
+        let gate = CoreShutdownGate::default();
+        assert_eq!(gate.run_unless_closed(future::ready::<Outcome>(Ok(()))).await, Ok(()));
+        let mut waiting = pin!(gate.run_unless_closed(future::pending::<Outcome>()));
         assert_eq!(waiting.as_mut().now_or_never(), None);
         assert_eq!(gate.close().now_or_never(), Some(()));
         assert_eq!(waiting.await, Err(Fatal::Stopped));
-        assert_eq!(gate.call(future::ready::<Outcome>(Ok(()))).await, Err(Fatal::Stopped));
+        assert_eq!(gate.run_unless_closed(future::ready::<Outcome>(Ok(()))).await, Err(Fatal::Stopped));
     }
 
     #[tokio::test]
     async fn closing_waits_for_tokens_and_streams() {
-        let gate = CoreGate::default();
+        let gate = CoreShutdownGate::default();
         let token = gate.enter().unwrap();
         assert_eq!(gate.close().now_or_never(), None);
         drop(token);

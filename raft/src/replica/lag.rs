@@ -29,7 +29,7 @@ struct LagState {
     is_behind: bool,
     /// The newest term whose leader has reported an up-to-date commit index, or 0 before the first.
     term: u64,
-    newest_index: u64,
+    newest_target_index: u64,
     last_report_at: Option<Instant>,
     /// The last index that the leader knows to be stored here, and when it said so.
     confirmed_by_leader: Option<(u64, Instant)>,
@@ -51,7 +51,7 @@ impl ReplicaLag {
     }
 
     /// Records the commit index in a leader's request. It may be outdated until the leader commits in its own term.
-    pub(crate) fn record_request(&self, request: &AppendEntriesRequest<TypeConfig>) {
+    pub(crate) fn record_leader_commit_index(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let term = request.vote.leader_id.term;
         if let Some(commit) = &request.leader_commit {
             self.record_target_index(term, commit.index, commit.leader_id.term == term, Instant::now());
@@ -60,7 +60,7 @@ impl ReplicaLag {
 
     /// Records a heartbeat, whose `prev_log_id` is the last entry that the leader knows to be stored here.
     pub(crate) fn record_heartbeat(&self, request: &AppendEntriesRequest<TypeConfig>) {
-        self.record_request(request);
+        self.record_leader_commit_index(request);
         self.0.lock().confirmed_by_leader = Some((request.prev_log_id.map_or(0, |id| id.index), Instant::now()));
     }
 
@@ -86,13 +86,13 @@ impl ReplicaLag {
             // The last entries of a former leader may have been discarded.
             state.samples.iter_mut().for_each(|sample| sample.index = sample.index.min(index));
             state.term = term;
-            state.newest_index = state.newest_index.min(index);
+            state.newest_target_index = state.newest_target_index.min(index);
         }
         let previous_report_at = state.last_report_at.replace(now);
-        if index <= state.newest_index {
+        if index <= state.newest_target_index {
             return;
         }
-        state.newest_index = index;
+        state.newest_target_index = index;
         let is_close = |last: &Sample| {
             last.previous_report_at
                 .zip(previous_report_at)
@@ -109,7 +109,7 @@ impl ReplicaLag {
 
     /// Returns the number of entries that are known to be missing, if the replica is behind. It counts as behind until
     /// a leader has reported a current index.
-    pub(crate) fn entries_behind(&self, applied: u64, now: Instant) -> Option<u64> {
+    pub(crate) fn entries_behind_if_catching_up(&self, applied: u64, now: Instant) -> Option<u64> {
         let state = &mut *self.0.lock();
         while state.samples.front().is_some_and(|sample| sample.index <= applied) {
             state.samples.pop_front();
@@ -121,7 +121,7 @@ impl ReplicaLag {
                 .is_none_or(|previous_report_at| now.saturating_duration_since(previous_report_at) > limit)
         };
         state.is_behind = state.term == 0 || state.samples.front().is_some_and(is_old);
-        state.is_behind.then(|| state.newest_index.saturating_sub(applied))
+        state.is_behind.then(|| state.newest_target_index.saturating_sub(applied))
     }
 }
 
@@ -135,16 +135,19 @@ mod tests {
     fn a_restarted_replica_is_behind_until_it_has_applied_a_current_index() {
         let lag = ReplicaLag::new(true);
         let now = Instant::now();
-        assert_eq!(lag.entries_behind(5, now), Some(0), "no leader has reported");
+        assert_eq!(lag.entries_behind_if_catching_up(5, now), Some(0), "no leader has reported");
         lag.record_target_index(2, 7, false, now);
         assert_eq!(
-            (lag.entries_behind(5, now), lag.entries_behind(7, now)),
+            (lag.entries_behind_if_catching_up(5, now), lag.entries_behind_if_catching_up(7, now)),
             (Some(2), Some(0)),
             "the index may be outdated"
         );
         let lag = ReplicaLag::new(true);
         lag.record_target_index(2, 9, true, now);
-        assert_eq!((lag.entries_behind(8, now), lag.entries_behind(9, now)), (Some(1), None));
+        assert_eq!(
+            (lag.entries_behind_if_catching_up(8, now), lag.entries_behind_if_catching_up(9, now)),
+            (Some(1), None)
+        );
     }
 
     /// Commits ten entries each millisecond, and returns the seconds at which the replica falls behind or catches up.
@@ -156,7 +159,7 @@ mod tests {
         for ms in (10..60_000).step_by(10) {
             lag.record_target_index(1, u64::from(ms) * 10, true, begin + ms * MS);
             let applied = u64::from(ms.saturating_sub(delay_ms_at(ms))) * 10;
-            let is_behind = lag.entries_behind(applied, begin + ms * MS).is_some();
+            let is_behind = lag.entries_behind_if_catching_up(applied, begin + ms * MS).is_some();
             if is_behind != was_behind {
                 changes.push((ms + 500) / 1_000);
             }
@@ -180,9 +183,9 @@ mod tests {
         let lag = ReplicaLag::new(true);
         let begin = Instant::now();
         lag.record_target_index(1, 5, true, begin);
-        assert_eq!(lag.entries_behind(5, begin), None);
+        assert_eq!(lag.entries_behind_if_catching_up(5, begin), None);
         lag.record_target_index(1, 8, true, begin + 60_000 * MS);
-        assert_eq!(lag.entries_behind(5, begin + 60_000 * MS), Some(3));
+        assert_eq!(lag.entries_behind_if_catching_up(5, begin + 60_000 * MS), Some(3));
     }
 
     #[test]
@@ -194,7 +197,10 @@ mod tests {
         let leader_commit = Some(log_id(1, 9));
         let before = Instant::now();
         lag.record_heartbeat(&AppendEntriesRequest { vote, prev_log_id, leader_commit, entries: Vec::new() });
-        assert_eq!((lag.index_confirmed_by_leader(before), lag.entries_behind(4, before)), (Some(4), Some(5)));
+        assert_eq!(
+            (lag.index_confirmed_by_leader(before), lag.entries_behind_if_catching_up(4, before)),
+            (Some(4), Some(5))
+        );
         assert_eq!(lag.index_confirmed_by_leader(Instant::now() + CAUGHT_UP_THRESHOLD), None);
     }
 
@@ -205,6 +211,9 @@ mod tests {
         lag.record_target_index(1, 20, true, now);
         lag.record_target_index(2, 12, true, now);
         lag.record_target_index(1, 21, true, now);
-        assert_eq!((lag.entries_behind(11, now), lag.entries_behind(12, now)), (Some(1), None));
+        assert_eq!(
+            (lag.entries_behind_if_catching_up(11, now), lag.entries_behind_if_catching_up(12, now)),
+            (Some(1), None)
+        );
     }
 }

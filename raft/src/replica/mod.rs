@@ -33,10 +33,10 @@ use crate::error::{Error, Halt};
 use crate::log::Log;
 use crate::log::skipped::SkippedEntries;
 use crate::replica::adapter::{ReplicaRows, SnapshotData, StateMachineAdapter};
-use crate::replica::apply::{AnyMachine, Applier, ReplicaFailure};
+use crate::replica::apply::{Applier, ReplicaFailure, TypeErasedStateMachine};
 use crate::replica::barrier::ReadBarrier;
-use crate::replica::copies::OutgoingCopies;
-use crate::replica::gate::CoreGate;
+use crate::replica::copies::ReplicasBeingFilled;
+use crate::replica::gate::CoreShutdownGate;
 use crate::replica::lag::ReplicaLag;
 use crate::replica::pool::ApplyPool;
 use crate::ticker::Ticker;
@@ -56,14 +56,14 @@ pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, StateMachineA
 /// The parameters of [`RunningReplica::start`].
 pub(crate) struct StartParameters<'a, N> {
     pub(crate) partition: u32,
-    pub(crate) machine: Box<dyn AnyMachine>,
+    pub(crate) machine: Box<dyn TypeErasedStateMachine>,
     pub(crate) raft_config: Arc<RaftConfig>,
     pub(crate) network: N,
     // The replica shares the next four with `network`.
     pub(crate) acks: Arc<FollowerAcks>,
-    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
+    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
     pub(crate) appends_paused: Arc<AtomicBool>,
-    pub(crate) core_gate: Arc<CoreGate>,
+    pub(crate) core_shutdown_gate: Arc<CoreShutdownGate>,
     pub(crate) log: &'a Log,
     pub(crate) applied_index: watch::Sender<u64>,
     pub(crate) skipped_entries: Arc<SkippedEntries>,
@@ -74,15 +74,15 @@ pub(crate) struct StartParameters<'a, N> {
 
 pub(crate) struct RunningReplica {
     pub(crate) id: u64,
-    /// Every call that sends a message to the core must pass `core_gate`. A stop closes that gate first, because
-    /// openraft logs an error for each call that finds its core stopped.
+    /// Every call that sends a message to the core must pass `core_shutdown_gate`. A stop closes that gate first,
+    /// because openraft logs an error for each call that finds its core stopped.
     pub(crate) raft: Raft<TypeConfig, StateMachineAdapter>,
-    pub(crate) core_gate: Arc<CoreGate>,
+    pub(crate) core_shutdown_gate: Arc<CoreShutdownGate>,
     pub(crate) rows: Arc<ReplicaRows>,
     pub(crate) read_barrier: ReadBarrier,
     pub(crate) acks: Arc<FollowerAcks>,
     /// While it leads: the replicas that it is filling from a snapshot.
-    pub(crate) outgoing_copies: Arc<OutgoingCopies>,
+    pub(crate) replicas_being_filled: Arc<ReplicasBeingFilled>,
     /// Whether this leader has paused its appends, so that its followers elect another one. See `elections`.
     pub(crate) appends_paused: Arc<AtomicBool>,
     pub(crate) leader_contact: Arc<LeaderContact>,
@@ -123,7 +123,7 @@ impl RunningReplica {
             parameters.applied_index,
             parameters.skipped_entries.clone(),
         );
-        applier.load_store(store).await.map_err(|failure| {
+        applier.switch_to_store(store).await.map_err(|failure| {
             rows.progress.record_failure(&failure);
             Error::from(failure)
         })?;
@@ -131,7 +131,7 @@ impl RunningReplica {
         let current_file = rows.current_file.lock().clone();
         let mut log = parameters
             .log
-            .group(log_group_id(parameters.partition, current_file.incarnation))
+            .group(log_group_id(parameters.partition, current_file.replicas_created))
             .with_skipped_entries(parameters.skipped_entries);
         let has_voted = {
             let vote = log.get_log_reader().await.read_vote().await;
@@ -152,12 +152,13 @@ impl RunningReplica {
                 Some(failure) => Error::from(failure.clone()),
                 None => Error::Raft(fatal.to_string()),
             })?;
-        let is_only_voter = rows.progress.checkpoint_state().membership.voter_ids().eq([current_file.replica_id]);
+        let is_only_voter =
+            rows.progress.applied_state_at_last_checkpoint().membership.voter_ids().eq([current_file.replica_id]);
         // A replica that has run before, in a group with other voters, may have granted a lease to a leader.
         let contact = Arc::new(LeaderContact::new(parameters.timing, has_voted && !is_only_voter));
         // A restarted replica must not vote for a while, as a leader's lease may depend on it. Starting an election
         // would be a vote for itself.
-        raft.runtime_config().elect(contact.may_be_elected());
+        raft.runtime_config().elect(contact.has_pre_restart_lease_expired());
         // A replica that the cluster's bootstrap created is a full member from the start.
         let is_filled = current_file.replica_id
             == replica_id(node_of_replica(current_file.replica_id), BOOTSTRAP_REPLICA_SEQUENCE)
@@ -167,11 +168,11 @@ impl RunningReplica {
         let replica = RunningReplica {
             id: current_file.replica_id,
             raft,
-            core_gate: parameters.core_gate,
+            core_shutdown_gate: parameters.core_shutdown_gate,
             rows,
             read_barrier: ReadBarrier::default(),
             acks: parameters.acks,
-            outgoing_copies: parameters.outgoing_copies,
+            replicas_being_filled: parameters.replicas_being_filled,
             appends_paused: parameters.appends_paused,
             leader_contact: contact,
             lag: Arc::new(ReplicaLag::new(has_voted)),
@@ -205,7 +206,12 @@ impl RunningReplica {
     }
 
     /// Returns the number of entries that this replica has yet to apply while it is catching up, and otherwise `None`.
-    pub(crate) fn entries_behind(&self, applied: u64, has_live_leader: bool, timing: &Timing) -> Option<u64> {
+    pub(crate) fn entries_behind_if_catching_up(
+        &self,
+        applied: u64,
+        has_live_leader: bool,
+        timing: &Timing,
+    ) -> Option<u64> {
         let raft_metrics = self.raft_metrics();
         let now = Instant::now();
         if is_elected_leader(&raft_metrics) {
@@ -227,12 +233,14 @@ impl RunningReplica {
         // A follower applies entries before they are on its disk, but acknowledges them only afterwards.
         let flushed = self.raft.watch_log_progress().get().and_then(|flushed| flushed.last_log_id);
         // The position is unknown until the first sync after a start or a vote.
-        let stored = flushed.or_else(|| self.rows.progress.checkpoint_state().last_applied).map_or(0, |id| id.index);
+        let stored = flushed
+            .or_else(|| self.rows.progress.applied_state_at_last_checkpoint().last_applied)
+            .map_or(0, |id| id.index);
         let confirmed = self.lag.index_confirmed_by_leader(now).filter(|_| self.is_reopened).unwrap_or(stored);
         let reached_index = if is_elected_leader(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
         // A leader needs a moment to find a restarted replica.
         self.lag
-            .entries_behind(reached_index, now)
+            .entries_behind_if_catching_up(reached_index, now)
             .filter(|_| has_live_leader || self.opened_at.elapsed() < timing.election_max * 4)
     }
 
@@ -248,7 +256,7 @@ impl RunningReplica {
         let Ok(permit) = self.try_acquire_control_permit() else { return };
         tokio::spawn(async move {
             let _permit = permit;
-            let _token = self.core_gate.enter()?;
+            let _token = self.core_shutdown_gate.enter()?;
             self.raft.trigger().heartbeat().await
         });
     }
@@ -256,13 +264,13 @@ impl RunningReplica {
     /// Stops the core and waits, without a timeout, for the last apply. Two threads writing the same rows would corrupt
     /// them.
     pub(crate) async fn stop(&self) {
-        self.stop_core().await;
+        self.stop_openraft_core().await;
         wait_for_last_apply(self.rows.partition, self.applier_alive.clone()).await;
     }
 
     /// Ends the calls into the core, and then the core.
-    pub(crate) async fn stop_core(&self) {
-        self.core_gate.close().await;
+    pub(crate) async fn stop_openraft_core(&self) {
+        self.core_shutdown_gate.close().await;
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(partition = self.rows.partition, %error, "the Raft core did not shut down cleanly");
         }
@@ -281,7 +289,7 @@ impl RunningReplica {
     ///
     /// A leader whose requests time out assumes that the follower lags, and sends it a snapshot of entries that it
     /// already has. Installing several of those in a row crashes the core (openraft issue 2116).
-    pub(crate) fn has_durable_entries(&self, vote: &Vote, last: &LogId) -> bool {
+    pub(crate) fn has_durable_entries_up_to(&self, vote: &Vote, last: &LogId) -> bool {
         let Some(flushed) = self.raft.watch_log_progress().get() else {
             return false;
         };
@@ -314,7 +322,7 @@ impl RunningReplica {
     pub(crate) async fn vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
-            None => self.core_gate.call(self.raft.vote(request)).await.map_err(|e| e.to_string()),
+            None => self.core_shutdown_gate.run_unless_closed(self.raft.vote(request)).await.map_err(|e| e.to_string()),
         }
     }
 
@@ -322,7 +330,9 @@ impl RunningReplica {
     pub(crate) async fn pre_vote(&self, request: VoteRequest<TypeConfig>) -> Result<VoteResponse<TypeConfig>, String> {
         match self.reject_during_lease(&request) {
             Some(refused) => Ok(refused),
-            None => self.core_gate.call(self.raft.pre_vote(request)).await.map_err(|e| e.to_string()),
+            None => {
+                self.core_shutdown_gate.run_unless_closed(self.raft.pre_vote(request)).await.map_err(|e| e.to_string())
+            }
         }
     }
 }

@@ -20,12 +20,12 @@ const HOLD_GRACE_PERIOD: Duration = Duration::from_secs(10);
 struct ProgressState {
     checkpoint: AppliedState,
     checkpoint_at: Option<Instant>,
-    /// The value of `applied_bytes` when the last checkpoint began.
+    /// The value of `bytes_applied_since_start` when the last checkpoint began.
     bytes_at_checkpoint: u64,
     /// The index and creation time of recent checkpoints, oldest first.
     checkpoints: VecDeque<(u64, Instant)>,
     /// Bytes applied since the start.
-    applied_bytes: u64,
+    bytes_applied_since_start: u64,
     /// For each hold by its id: the index above which entries stay, and its expiry once it has been dropped.
     holds: BTreeMap<u64, (u64, Option<Instant>)>,
 }
@@ -67,16 +67,17 @@ impl ReplicaProgress {
 
     /// Counts applied bytes.
     pub(crate) fn add_applied_bytes(&self, bytes: u64) {
-        self.inner.lock().applied_bytes += bytes;
+        self.inner.lock().bytes_applied_since_start += bytes;
     }
 
     /// Returns the bytes applied since the start.
-    pub(crate) fn applied_bytes(&self) -> u64 {
-        self.inner.lock().applied_bytes
+    pub(crate) fn bytes_applied_since_start(&self) -> u64 {
+        self.inner.lock().bytes_applied_since_start
     }
 
-    /// Records a completed checkpoint. `bytes` is the value of [`applied_bytes`](Self::applied_bytes) from before the
-    /// checkpoint began, because it does not include later entries.
+    /// Records a completed checkpoint. `bytes` is the value of
+    /// [`bytes_applied_since_start`](Self::bytes_applied_since_start) from before the checkpoint began, because it does
+    /// not include later entries.
     pub(crate) fn record_checkpoint(&self, applied_state: AppliedState, bytes: u64) {
         let mut inner = self.inner.lock();
         let index = applied_state.applied_index();
@@ -96,7 +97,7 @@ impl ReplicaProgress {
     }
 
     /// Returns the applied state of the last checkpoint.
-    pub(crate) fn checkpoint_state(&self) -> AppliedState {
+    pub(crate) fn applied_state_at_last_checkpoint(&self) -> AppliedState {
         self.inner.lock().checkpoint.clone()
     }
 
@@ -104,7 +105,7 @@ impl ReplicaProgress {
     pub(crate) fn bytes_and_time_since_checkpoint(&self) -> (u64, Duration) {
         let inner = self.inner.lock();
         (
-            inner.applied_bytes - inner.bytes_at_checkpoint,
+            inner.bytes_applied_since_start - inner.bytes_at_checkpoint,
             inner.checkpoint_at.map_or(Duration::MAX, |created_at| created_at.elapsed()),
         )
     }
@@ -186,7 +187,7 @@ mod tests {
     fn entries_applied_during_a_checkpoint_count_for_the_next() {
         let progress = ReplicaProgress::default();
         progress.add_applied_bytes(10);
-        let before = progress.applied_bytes();
+        let before = progress.bytes_applied_since_start();
         progress.add_applied_bytes(5);
         progress.record_checkpoint(AppliedState::default(), before);
         assert_eq!(progress.bytes_and_time_since_checkpoint().0, 5);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use raft_tuning::leadership::LeaseClock;
+use raft_tuning::leadership::TypeConfigWithClock;
 
 use crate::types::TypeConfig;
 
-impl LeaseClock for TypeConfig {
+impl TypeConfigWithClock for TypeConfig {
     fn uptime() -> Duration {
         let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
         #[expect(unsafe_code, reason = "std has no clock that counts suspension; the call fills what it is given")]

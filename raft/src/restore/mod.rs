@@ -25,8 +25,8 @@ use crate::node::Config;
 use crate::store::{Batch, CurrentFile, GroupDir, Store, StoreResources};
 use crate::types::{StoredMembership, Vote, log_group_id, log_id, replica_id};
 
-pub use layout::Layout;
-pub use source::{PartitionSource, SurvivingDataDir};
+pub use layout::RestoredClusterLayout;
+pub use source::{PartitionSource, StoppedNodeDataDir};
 
 /// The files and directories that a restore creates, other than `RESTORING`.
 const CREATED_NAMES: [&str; 9] =
@@ -101,13 +101,18 @@ impl RestoreTarget {
     /// Makes this node the only voter of every partition. `stores` holds, for each partition, the rows and the index
     /// after which the new log begins. Blocks until everything is durable, so do not call it from an async task.
     pub fn finish(self, term: u64, stores: Vec<(Store, u64)>) -> Result<(), Error> {
-        let layout = Layout::single_node(self.config.member.clone(), self.config.partitions);
+        let layout = RestoredClusterLayout::single_node(self.config.member.clone(), self.config.partitions);
         self.finish_with_layout(term, stores, &layout)
     }
 
     /// Works like [`finish`](Self::finish), for one of several nodes that restore the same rows. Deletes the copies of
     /// the partitions that belong to other nodes.
-    pub fn finish_with_layout(mut self, term: u64, stores: Vec<(Store, u64)>, layout: &Layout) -> Result<(), Error> {
+    pub fn finish_with_layout(
+        mut self,
+        term: u64,
+        stores: Vec<(Store, u64)>,
+        layout: &RestoredClusterLayout,
+    ) -> Result<(), Error> {
         let Config { dir, cluster, member, partitions, .. } = &self.config;
         let current = CurrentFile { replica_id: layout.replica_id_on(member.node), ..self.initial_current_file() };
         let mut data_directory = DataDirectory::open_allowing_restore(dir, cluster, member.node, *partitions)?;
@@ -116,7 +121,7 @@ impl RestoreTarget {
         for (partition, (store, index)) in (0..).zip(stores) {
             if !layout.has_replica(partition, member.node) {
                 drop(store);
-                let copy = data_directory.state_dir(partition);
+                let copy = data_directory.partition_dir(partition);
                 if copy.exists() {
                     fs::remove_dir_all(copy).map_err(write_error(dir))?;
                 }
@@ -129,11 +134,11 @@ impl RestoreTarget {
             store.write(batch)?;
             store.flush()?;
             self.group_dir(partition).write_current_file(&current).map_err(write_error(dir))?;
-            let mut log = log.group(log_group_id(partition, current.incarnation));
+            let mut log = log.group(log_group_id(partition, current.replicas_created));
             // The new log is empty: it starts after `last`, with a committed vote for the partition's first leader.
             let initialize_log = async {
                 log.purge(last).await?;
-                log.save_vote(&Vote::new_committed(term, layout.first_leader(partition))).await
+                log.save_vote(&Vote::new_committed(term, layout.first_leader_replica_id(partition))).await
             };
             runtime.block_on(initialize_log).map_err(write_error(dir))?;
         }
@@ -150,9 +155,9 @@ impl RestoreTarget {
     }
 
     /// Returns the content of a new replica's `CURRENT` file, which names the replica and its rows directory.
-    /// `incarnation` counts the replicas that the partition's directory has held. All counters start at 1.
+    /// `replicas_created` counts the replicas that the partition's directory has held. All counters start at 1.
     fn initial_current_file(&self) -> CurrentFile {
-        CurrentFile { replica_id: replica_id(self.config.member.node, 1), incarnation: 1, rows_dir_number: 1 }
+        CurrentFile { replica_id: replica_id(self.config.member.node, 1), replicas_created: 1, rows_dir_number: 1 }
     }
 }
 

@@ -15,7 +15,7 @@ use crate::store::{GroupDir, Store};
 use crate::types::{LogId, log_group_id, log_id};
 
 /// The data directory of a stopped node. It stays locked while this value exists.
-pub struct SurvivingDataDir {
+pub struct StoppedNodeDataDir {
     dir: PathBuf,
     /// The node and cluster to which the directory belongs.
     owner: offline::DirectoryOwner,
@@ -25,17 +25,17 @@ pub struct SurvivingDataDir {
     _lock: Option<File>,
 }
 
-impl SurvivingDataDir {
+impl StoppedNodeDataDir {
     /// Locks the directory and reads its log.
-    pub fn open(dir: &Path) -> Result<SurvivingDataDir, Error> {
+    pub fn open(dir: &Path) -> Result<StoppedNodeDataDir, Error> {
         let unusable_error = |reason: String| Error::UnusableDirectory { dir: dir.to_owned(), reason };
         let lock =
             offline::try_lock_directory(dir).map_err(|error| Error::io(format!("lock {}", dir.display()), error))?;
         let lock = lock.ok_or_else(|| unusable_error("it is in use: stop the node first".into()))?;
-        let owner = offline::read_owner(dir).map_err(unusable_error)?;
-        let (cluster_id, _) = crate::identity::cluster_id::read(dir).map_err(unusable_error)?;
+        let owner = offline::read_node_file(dir).map_err(unusable_error)?;
+        let (cluster_id, _) = crate::identity::cluster_id::read_id_and_founder_flag(dir).map_err(unusable_error)?;
         let log = Arc::new(OfflineLogReader::open(&dir.join("log"))?);
-        Ok(SurvivingDataDir { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
+        Ok(StoppedNodeDataDir { dir: dir.to_owned(), owner, cluster_id, log, _lock: lock })
     }
 
     /// Returns the cluster name and the number of partitions.
@@ -59,7 +59,7 @@ impl SurvivingDataDir {
         let Some(current) = current else { return Ok(None) };
         let mut source = PartitionSource::from_rows_dir(&group_dir.rows_dir(&current))?;
         // Each replica that this directory has held (each incarnation) has its own group id in the shared log.
-        let group = log_group_id(partition, current.incarnation);
+        let group = log_group_id(partition, current.replicas_created);
         let skipped = SkippedEntries::default();
         skipped.load(&dir)?;
         // After a snapshot the log can be older than the rows.
@@ -105,7 +105,7 @@ impl PartitionSource {
         let Some((log, group, skipped)) = &self.log else { return Ok(None) };
         let mut entry =
             log.read_entry(*group, index).map_err(|error| Error::io(format!("read entry {index}"), error))?;
-        skipped.blank_skipped([&mut entry]);
+        skipped.replace_skipped_with_blanks([&mut entry]);
         let EntryPayload::Normal(payload) = entry.payload else { return Ok(None) };
         Ok(Some(CommittedEntry { index, term: entry.log_id.leader_id.term, payload: payload.0 }))
     }

@@ -10,7 +10,7 @@ use crate::store::Store;
 impl RestoreTarget {
     /// Makes a temporary copy of an old partition whose rows will be divided. Pass the store to
     /// [`discard_old_partition`](Self::discard_old_partition) before [`finish`](Self::finish).
-    pub fn copy_old_partition(&self, old_partition: u32, source: &PartitionSource) -> Result<Store, Error> {
+    pub fn copy_partition_to_split(&self, old_partition: u32, source: &PartitionSource) -> Result<Store, Error> {
         self.copy_partition(self.temporary_partition_number(old_partition), source)
     }
 

@@ -45,7 +45,7 @@ pub(super) fn required_limit(stores: usize) -> u64 {
 }
 
 /// Returns the recommended limit for this many stores, if `limit` is lower.
-pub(super) fn recommended_limit(limit: u64, stores: usize) -> Option<u64> {
+pub(super) fn recommended_limit_if_higher(limit: u64, stores: usize) -> Option<u64> {
     let wanted = PER_STORE_RECOMMENDED * STORES_DIVISOR * stores as u64;
     (limit < wanted).then_some(wanted)
 }
@@ -57,9 +57,9 @@ mod tests {
 
     #[test]
     fn stores_have_their_share_and_a_low_limit_is_reported() {
-        assert_eq!((per_store(1 << 20, 4), recommended_limit(1 << 20, 4)), (65_536, None));
-        assert_eq!((per_store(1_024, 4), recommended_limit(1_024, 4)), (64, Some(2_048)));
-        assert_eq!((per_store(256, 16), recommended_limit(256, 16)), (32, Some(8_192)));
+        assert_eq!((per_store(1 << 20, 4), recommended_limit_if_higher(1 << 20, 4)), (65_536, None));
+        assert_eq!((per_store(1_024, 4), recommended_limit_if_higher(1_024, 4)), (64, Some(2_048)));
+        assert_eq!((per_store(256, 16), recommended_limit_if_higher(256, 16)), (32, Some(8_192)));
         assert_eq!(per_store(u64::MAX, 1), i32::MAX);
         assert_eq!([0, 8, 16].map(|stores| for_all_stores(1_024, stores)), [256, 256, 512]);
     }

@@ -21,7 +21,7 @@ pub(crate) struct CurrentFile {
     /// The replica id, or 0 after the replica was removed.
     pub(crate) replica_id: u64,
     /// Counts the replicas that this directory has held, from 1. Each has its own group id in the log.
-    pub(crate) incarnation: u32,
+    pub(crate) replicas_created: u32,
     /// The number in the name of the rows directory. It rises whenever the rows are replaced or deleted.
     pub(crate) rows_dir_number: u64,
 }
@@ -102,7 +102,7 @@ impl GroupDir {
     }
 
     /// Returns the path for the outgoing checkpoint `serial`, and creates its parent.
-    pub(crate) fn outgoing_checkpoint_dir(&self, serial: u64) -> io::Result<PathBuf> {
+    pub(crate) fn prepare_outgoing_checkpoint_path(&self, serial: u64) -> io::Result<PathBuf> {
         let dir = self.outgoing_snapshots_dir();
         fs::create_dir_all(&dir)?;
         Ok(dir.join(serial.to_string()))
@@ -112,7 +112,7 @@ impl GroupDir {
     pub(crate) fn write_current_file(&self, current: &CurrentFile) -> io::Result<()> {
         let text = checksummed::encode_line(&format!(
             "{} {} {}",
-            current.replica_id, current.incarnation, current.rows_dir_number
+            current.replica_id, current.replicas_created, current.rows_dir_number
         ));
         write_atomically(&self.dir, CURRENT, text.as_bytes())
     }
@@ -125,9 +125,9 @@ impl GroupDir {
         former.chain(outgoing).chain(Some(self.incoming_snapshot_dir()).filter(|dir| dir.exists())).collect()
     }
 
-    /// Returns the index that [`set_scrubbed_index`](Self::set_scrubbed_index) has stored for `current`. A damaged file
-    /// counts as none, which only repeats a scrub.
-    pub(crate) fn scrubbed_index(&self, current: &CurrentFile) -> Option<u64> {
+    /// Returns the index that [`set_files_scrubbed_index`](Self::set_files_scrubbed_index) has stored for `current`. A
+    /// damaged file counts as none, which only repeats a scrub.
+    pub(crate) fn files_scrubbed_index(&self, current: &CurrentFile) -> Option<u64> {
         let text = fs::read_to_string(self.dir.join(SCRUBBED)).ok()?;
         let (rows_dir_number, index) = checksummed::verify_line(text.trim_end()).ok()?.split_once(' ')?;
         index.parse().ok().filter(|_| rows_dir_number.parse() == Ok(current.rows_dir_number))
@@ -135,7 +135,7 @@ impl GroupDir {
 
     /// Records that the log and the [other directories](Self::other_data_dirs) are scrubbed up to `index`. That holds
     /// only until the rows are replaced or deleted.
-    pub(crate) fn set_scrubbed_index(&self, current: &CurrentFile, index: u64) -> io::Result<()> {
+    pub(crate) fn set_files_scrubbed_index(&self, current: &CurrentFile, index: u64) -> io::Result<()> {
         write_atomically(
             &self.dir,
             SCRUBBED,
@@ -147,7 +147,7 @@ impl GroupDir {
     pub(crate) fn mark_deleted(&self, current: &CurrentFile) -> io::Result<()> {
         self.write_current_file(&CurrentFile {
             replica_id: 0,
-            incarnation: current.incarnation,
+            replicas_created: current.replicas_created,
             rows_dir_number: current.rows_dir_number + 1,
         })
     }
@@ -166,7 +166,7 @@ fn parse(text: &str) -> Result<CurrentFile, String> {
     if words.next().is_some() {
         Err(malformed())
     } else {
-        Ok(CurrentFile { replica_id: replica, incarnation, rows_dir_number })
+        Ok(CurrentFile { replica_id: replica, replicas_created: incarnation, rows_dir_number })
     }
 }
 
@@ -179,7 +179,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let group_dir = GroupDir::new(dir.path().join("0"));
         assert_eq!(group_dir.open_and_clean_up().unwrap(), None);
-        let current = CurrentFile { replica_id: 1 << 32 | 1, incarnation: 1, rows_dir_number: 3 };
+        let current = CurrentFile { replica_id: 1 << 32 | 1, replicas_created: 1, rows_dir_number: 3 };
         group_dir.write_current_file(&current).unwrap();
         for name in ["rows-2", "rows-3", "rows-4", "incoming", "outgoing"] {
             fs::create_dir(dir.path().join("0").join(name)).unwrap();
@@ -213,7 +213,7 @@ mod tests {
     fn every_flipped_bit_is_detected_and_deletes_no_rows() {
         let dir = tempfile::tempdir().unwrap();
         let group_dir = GroupDir::new(dir.path().to_owned());
-        let current = CurrentFile { replica_id: 7 << 32 | 1, incarnation: 2, rows_dir_number: 13 };
+        let current = CurrentFile { replica_id: 7 << 32 | 1, replicas_created: 2, rows_dir_number: 13 };
         group_dir.write_current_file(&current).unwrap();
         fs::create_dir(group_dir.rows_dir(&current)).unwrap();
         let path = dir.path().join(CURRENT);

@@ -73,7 +73,7 @@ mod tests {
         batch.put(b"one", b"1");
         store.write(batch).unwrap();
         let rows = store.snapshot();
-        let in_memory = rows.in_memory();
+        let in_memory = rows.memory_only_view();
         assert_eq!(in_memory.get(b"one").unwrap().unwrap(), b"1"[..]);
         assert_eq!((in_memory.get(b"two").unwrap(), in_memory.needed_disk()), (None, false));
         store.flush().unwrap();
@@ -81,15 +81,15 @@ mod tests {
 
         let store = open();
         let rows = store.snapshot();
-        let in_memory = rows.in_memory();
+        let in_memory = rows.memory_only_view();
         assert!(in_memory.get(b"one").is_err() && in_memory.needed_disk());
-        let in_memory = rows.in_memory();
+        let in_memory = rows.memory_only_view();
         let many = in_memory.multi_get(&[b"one", b"two"]);
         assert!(many.is_err() && in_memory.needed_disk(), "{many:?}");
-        let in_memory = rows.in_memory();
+        let in_memory = rows.memory_only_view();
         assert!(in_memory.scan(b"a", b"z", &mut |_, _| ControlFlow::Continue(())).is_err() && in_memory.needed_disk());
         assert_eq!(rows.get(b"one").unwrap().unwrap(), b"1"[..]);
-        let in_memory = rows.in_memory();
+        let in_memory = rows.memory_only_view();
         assert_eq!(in_memory.get(b"one").unwrap().unwrap(), b"1"[..]);
         assert_eq!(in_memory.multi_get(&[b"one", b"two"]).unwrap(), [Some(Bytes::from_static(b"1")), None]);
         assert!(!in_memory.needed_disk());
@@ -109,9 +109,9 @@ mod tests {
             ControlFlow::Continue(())
         };
         store.scan_uncached(b"a", b"z", &mut count).unwrap();
-        assert!(store.snapshot().in_memory().get(b"one").is_err());
+        assert!(store.snapshot().memory_only_view().get(b"one").is_err());
         store.scan(b"a", b"z", &mut count).unwrap();
-        assert!(store.snapshot().in_memory().get(b"one").is_ok());
+        assert!(store.snapshot().memory_only_view().get(b"one").is_ok());
         assert_eq!(rows, 2);
     }
 }

@@ -315,7 +315,7 @@ impl Snapshot {
     }
 
     /// Returns a view that reads only rows that are in memory.
-    pub fn in_memory(&self) -> InMemoryRows<'_> {
+    pub fn memory_only_view(&self) -> InMemoryRows<'_> {
         InMemoryRows::new(self)
     }
 }

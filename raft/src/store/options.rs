@@ -118,12 +118,12 @@ impl StoreResources {
     }
 
     /// Returns the recommended limit of open files for this many stores, if the process has a lower one.
-    pub(crate) fn recommended_file_limit(&self, stores: usize) -> Option<u64> {
-        file_limits::recommended_limit(self.process_file_limit, stores)
+    pub(crate) fn higher_file_limit_if_needed(&self, stores: usize) -> Option<u64> {
+        file_limits::recommended_limit_if_higher(self.process_file_limit, stores)
     }
 
     /// Fails if the process cannot open the files that this many replicas need.
-    pub(crate) fn check_file_limit(&self, replicas: usize) -> Result<(), Error> {
+    pub(crate) fn check_open_file_limit(&self, replicas: usize) -> Result<(), Error> {
         let needed = file_limits::required_limit(replicas);
         if self.process_file_limit < needed {
             Err(Error::FileLimit { limit: self.process_file_limit, replicas, needed })
@@ -133,7 +133,11 @@ impl StoreResources {
     }
 
     /// Returns the options for one store.
-    pub(super) fn options(&self, budget: StoreBudget, filter: Option<CompactionFilter>) -> Result<Options, StoreError> {
+    pub(super) fn options(
+        &self,
+        budget: StoreBudget,
+        drop_filter: Option<CompactionFilter>,
+    ) -> Result<Options, StoreError> {
         let mut table = BlockBasedOptions::default();
         table.set_block_cache(&self.cache);
         // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
@@ -186,7 +190,7 @@ impl StoreResources {
         // Do not merge counters on write, which would need a lookup for each. A flush merges them, and until then
         // readers add up the operands in the memtable.
         options.set_max_successive_merges(0);
-        if let Some(filter) = filter {
+        if let Some(filter) = drop_filter {
             options.set_compaction_filter("bosingak.visible", move |_level, key, value| {
                 // Keys that start with a zero byte belong to this crate, and are always kept. A removed row becomes a
                 // tombstone, so older versions of its key do not reappear.
@@ -197,12 +201,12 @@ impl StoreResources {
     }
 
     /// Returns the size of the cache, including the write buffers of all stores.
-    pub(crate) fn cache_bytes(&self) -> usize {
+    pub(crate) fn cache_used_bytes(&self) -> usize {
         self.cache.get_usage()
     }
 
     /// Returns the size of the write buffers of all stores.
-    pub(crate) fn write_buffer_bytes(&self) -> usize {
+    pub(crate) fn write_buffer_used_bytes(&self) -> usize {
         self.buffers.get_usage()
     }
 }
@@ -247,10 +251,14 @@ mod tests {
             store.flush().unwrap();
         }
         assert!(keys.iter().all(|key| store.get(key.as_bytes()).unwrap().is_some()));
-        assert!(store_resources.cache_bytes() > 8_000_000);
+        assert!(store_resources.cache_used_bytes() > 8_000_000);
         store.compact();
         // Closing waits until the replaced files are deleted. It frees no blocks by itself.
         drop(store);
-        assert!(store_resources.cache_bytes() < 1_000_000, "{} bytes are cached", store_resources.cache_bytes());
+        assert!(
+            store_resources.cache_used_bytes() < 1_000_000,
+            "{} bytes are cached",
+            store_resources.cache_used_bytes()
+        );
     }
 }

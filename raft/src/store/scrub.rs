@@ -15,7 +15,7 @@ use super::{Batch, ReadRows, Store};
 use crate::error::StoreError;
 
 /// The size of the tables that one compaction rewrites. It cannot be interrupted.
-const STEP_BYTES: usize = 256 << 20;
+const BYTES_PER_COMPACTION: usize = 256 << 20;
 /// How long to wait for the readers that still see old versions.
 const READERS_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -24,7 +24,7 @@ type KeyRange = Range<Vec<u8>>;
 impl Store {
     /// Returns the index of the entry up to which the tables have been scrubbed, or 0. It describes the files, so it
     /// differs between replicas, and travels with them in snapshots and backups.
-    pub(crate) fn scrubbed_index(&self) -> Result<u64, StoreError> {
+    pub(crate) fn rows_scrubbed_index(&self) -> Result<u64, StoreError> {
         Ok(self.get(SCRUBBED_INDEX_KEY)?.and_then(|row| row.as_ref().try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
@@ -44,7 +44,7 @@ impl Store {
         let tables = self.db().live_files()?.into_iter();
         let mut tables: Vec<_> = tables.filter_map(|table| Some((table.start_key?, table.size))).collect();
         tables.sort();
-        Ok(ranges.iter().flat_map(|range| split_into_steps(range, &tables)).collect())
+        Ok(ranges.iter().flat_map(|range| split_into_compaction_ranges(range, &tables)).collect())
     }
 
     /// Rewrites all tables that have keys in this range.
@@ -99,12 +99,12 @@ impl Store {
 
 /// Divides a range into parts of about [`BYTES_PER_COMPACTION`]. `tables` has the first key and the size of each table,
 /// in order.
-fn split_into_steps(range: &KeyRange, tables: &[(Vec<u8>, usize)]) -> Vec<KeyRange> {
+fn split_into_compaction_ranges(range: &KeyRange, tables: &[(Vec<u8>, usize)]) -> Vec<KeyRange> {
     let mut steps = Vec::new();
     let mut from = range.start.clone();
     let mut bytes = 0;
     for (first, size) in tables.iter().filter(|(first, _)| range.contains(first)) {
-        if bytes >= STEP_BYTES {
+        if bytes >= BYTES_PER_COMPACTION {
             steps.push(std::mem::replace(&mut from, first.clone())..first.clone());
             bytes = 0;
         }
@@ -121,9 +121,9 @@ mod tests {
 
     #[test]
     fn the_steps_cover_their_range() {
-        let tables: Vec<_> = (0..9).map(|key| (vec![key], STEP_BYTES / 2)).collect();
+        let tables: Vec<_> = (0..9).map(|key| (vec![key], BYTES_PER_COMPACTION / 2)).collect();
         assert_eq!(
-            split_into_steps(&(vec![2]..vec![7]), &tables),
+            split_into_compaction_ranges(&(vec![2]..vec![7]), &tables),
             [vec![2]..vec![4], vec![4]..vec![6], vec![6]..vec![7]]
         );
     }
@@ -165,7 +165,7 @@ mod tests {
             assert!(started_at.elapsed() < Duration::from_secs(60), "{:?}", store.unused_files());
             std::thread::yield_now();
         }
-        assert_eq!((holders("01033330001"), holders("Jonggak"), store.scrubbed_index().unwrap()), (0, 0, 7));
+        assert_eq!((holders("01033330001"), holders("Jonggak"), store.rows_scrubbed_index().unwrap()), (0, 0, 7));
         assert!(unrelated.exists());
     }
 }

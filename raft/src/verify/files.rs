@@ -1,9 +1,9 @@
 //! Checks the small files of a data directory, which name its cluster and node, and each partition's rows directory.
-//! Damage to either kind of file is [`Damage::Identity`].
+//! Damage to either kind of file is [`DamageKind::Identity`].
 
 use std::fs;
 
-use super::{Checker, Damage, LogGroupSummaries};
+use super::{Checker, DamageKind, LogGroupSummaries};
 use crate::identity::cluster_id::{self, CONFLICT_FILE};
 use crate::identity::{counters, first_missing_state_path, offline};
 use crate::store::{CurrentFile, GroupDir};
@@ -28,23 +28,24 @@ const KNOWN_NAMES: &[&str] = &[
 impl Checker<'_> {
     pub(super) fn check_identity(&mut self) {
         let dir = self.dir;
-        match offline::read_owner(dir) {
+        match offline::read_node_file(dir) {
             Ok(owner) => self.summary.node_identity = Some((owner.cluster, owner.node, owner.partitions)),
-            Err(reason) => self.report_damage(&dir.join("NODE"), reason, Damage::Identity),
+            Err(reason) => self.report_damage(&dir.join("NODE"), reason, DamageKind::Identity),
         }
         // `HEARD` lists the replicas from which this node has received a message. The check returns the length of a
         // partly written last line.
         match offline::check_heard_file(dir) {
             Ok(0) => {}
-            Ok(torn) => {
-                let what =
-                    format!("its last line is torn: the next start discards these {torn} bytes, which were never used");
+            Ok(torn_bytes) => {
+                let what = format!(
+                    "its last line is torn: the next start discards these {torn_bytes} bytes, which were never used"
+                );
                 self.report_harmless(&dir.join("HEARD"), what);
             }
-            Err(reason) => self.report_damage(&dir.join("HEARD"), reason, Damage::Identity),
+            Err(reason) => self.report_damage(&dir.join("HEARD"), reason, DamageKind::Identity),
         }
-        if let Err(reason) = cluster_id::read(dir) {
-            self.report_damage(&dir.join(cluster_id::FILE), reason, Damage::Identity);
+        if let Err(reason) = cluster_id::read_id_and_founder_flag(dir) {
+            self.report_damage(&dir.join(cluster_id::FILE), reason, DamageKind::Identity);
         }
         if let Err(reason) = counters::read(dir) {
             // The counters only detect that the directory was replaced with an older copy, so their damage is reported
@@ -68,12 +69,12 @@ impl Checker<'_> {
 
     /// Reports a missing path under `state` without which a node does not start. `groups` are the Raft groups that were
     /// found in the log.
-    pub(super) fn check_completeness(&mut self, groups: Option<&LogGroupSummaries>) {
+    pub(super) fn report_missing_state_path(&mut self, groups: Option<&LogGroupSummaries>) {
         let Some((_, _, partitions)) = self.summary.node_identity else { return };
         let groups: Vec<u32> = groups.into_iter().flat_map(LogGroupSummaries::keys).copied().collect();
         // `check_current_file` reports a file that cannot be read.
         if let Ok(Some(missing)) = first_missing_state_path(self.dir, partitions, &groups) {
-            self.report_damage(&self.dir.join(missing), "is missing", Damage::Identity);
+            self.report_damage(&self.dir.join(missing), "is missing", DamageKind::Identity);
         }
     }
 
@@ -95,7 +96,7 @@ impl Checker<'_> {
             Err(e) if e.kind() == std::io::ErrorKind::NotFound => {
                 self.report_harmless(&state, "there are no rows: the node has never been a member");
             }
-            Err(e) => self.report_damage(&state, format!("cannot be read: {e}"), Damage::Unreadable),
+            Err(e) => self.report_damage(&state, format!("cannot be read: {e}"), DamageKind::Unreadable),
         }
         numbers.sort_unstable();
         numbers.into_iter().map(|number| (number, GroupDir::new(state.join(number.to_string())))).collect()
@@ -108,7 +109,7 @@ impl Checker<'_> {
                 let rows = group_dir.all_rows_dirs();
                 if current.is_none() && !rows.is_empty() {
                     let what = "is missing, but rows directories exist: the next start would delete them";
-                    self.report_damage(&group_dir.current_file_path(), what, Damage::Identity);
+                    self.report_damage(&group_dir.current_file_path(), what, DamageKind::Identity);
                 }
                 // Replica id 0 means that the replica was removed.
                 current.filter(|current| current.replica_id > 0)
@@ -118,7 +119,7 @@ impl Checker<'_> {
                     crate::Error::UnusableDirectory { reason, .. } => reason,
                     other => other.to_string(),
                 };
-                self.report_damage(&group_dir.current_file_path(), what, Damage::Identity);
+                self.report_damage(&group_dir.current_file_path(), what, DamageKind::Identity);
                 None
             }
         }

@@ -14,18 +14,22 @@ fn check(input: &[u8]) -> bool {
     let dir = scratch.path();
     std::fs::write(dir.join("CURRENT"), "MANIFEST-000001\n").expect("a file can be written");
     std::fs::write(dir.join("MANIFEST-000001"), input).expect("a file can be written");
-    match manifest::check(dir) {
+    match manifest::check_and_find_torn_tail(dir) {
         // Valid, and without a torn tail.
         Ok(None) => true,
-        Ok(Some((_, end, torn))) => {
-            assert!(torn > 0 && end + torn == input.len() as u64, "{end} and {torn} of {}", input.len());
+        Ok(Some((_, valid_bytes, torn_bytes))) => {
+            assert!(
+                torn_bytes > 0 && valid_bytes + torn_bytes == input.len() as u64,
+                "{valid_bytes} and {torn_bytes} of {}",
+                input.len()
+            );
             // The part before the torn tail must be valid.
-            std::fs::write(dir.join("MANIFEST-000001"), &input[..end as usize]).expect("a file can be written");
-            assert!(matches!(manifest::check(dir), Ok(None)), "the part that counts is whole");
+            std::fs::write(dir.join("MANIFEST-000001"), &input[..valid_bytes as usize]).expect("a file can be written");
+            assert!(matches!(manifest::check_and_find_torn_tail(dir), Ok(None)), "the part that counts is whole");
             true
         }
-        Err(bad) => {
-            assert!(bad.offset.is_none_or(|offset| offset < input.len() as u64), "the place is in the file");
+        Err(damage) => {
+            assert!(damage.offset.is_none_or(|offset| offset < input.len() as u64), "the place is in the file");
             false
         }
     }

@@ -20,7 +20,7 @@ pub(super) struct FileDamage {
 }
 
 /// Checks both files. Returns the path, offset and length of the MANIFEST's torn tail, if it has one.
-pub(super) fn check(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamage> {
+pub(super) fn check_and_find_torn_tail(dir: &Path) -> Result<Option<(PathBuf, u64, u64)>, FileDamage> {
     let damage = |path: &Path, offset, what: String| FileDamage { path: path.to_owned(), offset, description: what };
     let current = dir.join("CURRENT");
     let text = fs::read(&current).map_err(|e| damage(&current, None, format!("cannot be read: {e}")))?;

@@ -34,12 +34,12 @@ pub struct Finding {
     /// A description for the operator.
     pub description: String,
     /// The kind of damage, or `None` if the finding is harmless because a start repairs or ignores it.
-    pub damage: Option<Damage>,
+    pub damage_kind: Option<DamageKind>,
 }
 
 /// The kind of damage, which determines its effect and remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
+pub enum DamageKind {
     /// The node that the directory belongs to, or the location of its rows, is unknown.
     Identity,
     /// Votes or entries that this node acknowledged may be lost.
@@ -54,31 +54,31 @@ pub enum Damage {
     Backup,
 }
 
-impl Damage {
+impl DamageKind {
     /// Describes the effect for the operator.
     pub fn effect(self) -> &'static str {
         match self {
-            Damage::Identity => {
+            DamageKind::Identity => {
                 "a node will not or must not start on this directory: it could use another replica's votes or delete rows"
             }
-            Damage::Log => {
+            DamageKind::Log => {
                 "votes or entries that this node acknowledged may be lost; a node will not start on this directory"
             }
-            Damage::Rows => "a replica that reads it halts; the other partitions are not affected",
-            Damage::Behind => "this node has lost the entries in between; only other replicas have them",
-            Damage::Backup => "this backup cannot be restored",
-            Damage::Unreadable => "its content could not be checked",
+            DamageKind::Rows => "a replica that reads it halts; the other partitions are not affected",
+            DamageKind::Behind => "this node has lost the entries in between; only other replicas have them",
+            DamageKind::Backup => "this backup cannot be restored",
+            DamageKind::Unreadable => "its content could not be checked",
         }
     }
 
     /// Describes the remedy for the operator.
     pub fn remedy(self) -> &'static str {
         match self {
-            Damage::Identity | Damage::Log | Damage::Rows | Damage::Behind => {
+            DamageKind::Identity | DamageKind::Log | DamageKind::Rows | DamageKind::Behind => {
                 "keep the directory, remove the node from the cluster, and add a node with a new id and an empty directory"
             }
-            Damage::Backup => "use another copy of it, or take a new backup",
-            Damage::Unreadable => "check the disk and the permissions; if the file is lost, replace the node",
+            DamageKind::Backup => "use another copy of it, or take a new backup",
+            DamageKind::Unreadable => "check the disk and the permissions; if the file is lost, replace the node",
         }
     }
 }
@@ -93,7 +93,7 @@ pub struct Summary {
     /// Partitions that have a replica here.
     pub replicas: usize,
     /// RocksDB table files.
-    pub tables: usize,
+    pub table_files: usize,
     pub table_bytes: u64,
 }
 
@@ -112,7 +112,7 @@ pub enum Error {
 }
 
 /// Read-only access to the rows of one partition.
-pub struct Partition<'a> {
+pub struct PartitionRows<'a> {
     pub number: u32,
     /// The rows directory, relative to the data directory.
     pub path: &'a Path,
@@ -126,7 +126,7 @@ pub struct Partition<'a> {
 pub fn check_directory(
     dir: &Path,
     on_finding: &mut dyn FnMut(Finding),
-    check_rows: &mut dyn FnMut(Partition<'_>),
+    check_rows: &mut dyn FnMut(PartitionRows<'_>),
 ) -> Result<Summary, Error> {
     let unreadable = |source| Error::Io { dir: dir.to_owned(), source };
     fs::read_dir(dir).map_err(unreadable)?;
@@ -142,10 +142,10 @@ pub fn check_directory(
     };
     let mut checker = Checker { dir, on_finding, summary: Summary::default() };
     checker.check_identity();
-    let groups = checker.check_log();
-    checker.check_completeness(groups.as_ref());
+    let log_groups = checker.check_log();
+    checker.report_missing_state_path(log_groups.as_ref());
     for (number, group_dir) in checker.partition_dirs() {
-        checker.check_partition(number, &group_dir, groups.as_ref(), check_rows);
+        checker.check_partition(number, &group_dir, log_groups.as_ref(), check_rows);
     }
     Ok(checker.summary)
 }
@@ -159,13 +159,13 @@ struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    /// Reports a finding. A finding without a [`Damage`] is harmless.
-    fn report(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<Damage>) {
+    /// Reports a finding. A finding without a [`DamageKind`] is harmless.
+    fn report(&mut self, path: &Path, offset: Option<u64>, what: impl Into<String>, damage: Option<DamageKind>) {
         let path = path.strip_prefix(self.dir).unwrap_or(path).to_owned();
-        (self.on_finding)(Finding { path, offset, description: what.into(), damage });
+        (self.on_finding)(Finding { path, offset, description: what.into(), damage_kind: damage });
     }
 
-    fn report_damage(&mut self, path: &Path, what: impl Into<String>, damage: Damage) {
+    fn report_damage(&mut self, path: &Path, what: impl Into<String>, damage: DamageKind) {
         self.report(path, None, what, Some(damage));
     }
 
@@ -179,7 +179,7 @@ impl Checker<'_> {
         let report = match log::verify::check_log(&dir) {
             Ok(report) => report,
             Err(error) => {
-                self.report_damage(&dir, format!("cannot be read: {error}"), Damage::Log);
+                self.report_damage(&dir, format!("cannot be read: {error}"), DamageKind::Log);
                 return None;
             }
         };
@@ -197,7 +197,7 @@ impl Checker<'_> {
                 log::Error::Corrupt { offset, reason, .. } => (Some(*offset), reason.clone()),
                 other => (None, other.to_string()),
             };
-            self.report(path, offset, what, Some(Damage::Log));
+            self.report(path, offset, what, Some(DamageKind::Log));
         }
         report.groups
     }
@@ -206,26 +206,27 @@ impl Checker<'_> {
         &mut self,
         number: u32,
         group_dir: &GroupDir,
-        groups: Option<&LogGroupSummaries>,
-        check_rows: &mut dyn FnMut(Partition<'_>),
+        log_groups: Option<&LogGroupSummaries>,
+        check_rows: &mut dyn FnMut(PartitionRows<'_>),
     ) {
         // The partition's `CURRENT` file names its rows directory. RocksDB has a file of the same name inside that.
         let Some(current) = self.check_current_file(group_dir) else { return };
         self.summary.replicas += 1;
-        let state = self.dir.join("state").join(number.to_string());
+        let partition_dir = self.dir.join("state").join(number.to_string());
         // This file lists the log entries that an operator has skipped.
-        if let Err(error) = SkippedEntries::default().load(&state) {
-            self.report_damage(&state.join(skipped::FILE), error.to_string(), Damage::Identity);
+        if let Err(error) = SkippedEntries::default().load(&partition_dir) {
+            self.report_damage(&partition_dir.join(skipped::FILE), error.to_string(), DamageKind::Identity);
         }
         let dir = group_dir.rows_dir(&current);
         let has_other_rows = self.report_leftovers(group_dir, &current);
         if !dir.join("CURRENT").exists() {
             // A replica whose creation was interrupted has neither rows nor log records.
-            let empty = groups.is_some_and(|groups| !groups.contains_key(&log_group_id(number, current.incarnation)));
+            let empty =
+                log_groups.is_some_and(|groups| !groups.contains_key(&log_group_id(number, current.replicas_created)));
             if empty && !dir.exists() && !has_other_rows {
                 self.report_harmless(&dir, "there are no rows yet");
             } else {
-                self.report_damage(&dir, "there are no rows, though CURRENT names them", Damage::Rows);
+                self.report_damage(&dir, "there are no rows, though CURRENT names them", DamageKind::Rows);
             }
             return;
         }
@@ -236,11 +237,11 @@ impl Checker<'_> {
         match opened {
             Ok((applied_state, store)) => {
                 let applied = applied_state.applied_index();
-                self.check_against_log(number, &current, &dir, applied, groups);
+                self.check_against_log(number, &current, &dir, applied, log_groups);
                 let path = dir.strip_prefix(self.dir).unwrap_or(&dir);
-                check_rows(Partition { number, path, store: &store, applied_index: applied });
+                check_rows(PartitionRows { number, path, store: &store, applied_index: applied });
             }
-            Err(error) => self.report_damage(&dir, format!("cannot be opened: {}", error.0), Damage::Rows),
+            Err(error) => self.report_damage(&dir, format!("cannot be opened: {}", error.0), DamageKind::Rows),
         }
     }
 
@@ -251,22 +252,22 @@ impl Checker<'_> {
         current: &CurrentFile,
         dir: &Path,
         applied: u64,
-        groups: Option<&LogGroupSummaries>,
+        log_groups: Option<&LogGroupSummaries>,
     ) {
-        let Some(groups) = groups else { return };
-        match groups.get(&log_group_id(number, current.incarnation)) {
+        let Some(groups) = log_groups else { return };
+        match groups.get(&log_group_id(number, current.replicas_created)) {
             None if applied > 0 => {
                 let what = format!(
                     "has applied entry {applied}, but the log has no record of this replica: its votes are lost"
                 );
-                self.report_damage(dir, what, Damage::Log);
+                self.report_damage(dir, what, DamageKind::Log);
             }
             Some(group_summary) if group_summary.purged_index > applied => {
                 let what = format!(
                     "has applied entry {applied}, but the log begins after entry {}",
                     group_summary.purged_index
                 );
-                self.report_damage(dir, what, Damage::Behind);
+                self.report_damage(dir, what, DamageKind::Behind);
             }
             _ => {}
         }
@@ -274,16 +275,16 @@ impl Checker<'_> {
 
     /// Checks the MANIFEST and the tables. Returns whether the store is safe to open.
     fn check_rocksdb_files(&mut self, dir: &Path) -> bool {
-        match manifest::check(dir) {
+        match manifest::check_and_find_torn_tail(dir) {
             Ok(None) => {}
-            Ok(Some((path, offset, bytes))) => {
+            Ok(Some((path, offset, torn_bytes))) => {
                 let what = format!(
-                    "its last {bytes} bytes are torn; the rows return to the previous flush, and the log replays the rest"
+                    "its last {torn_bytes} bytes are torn; the rows return to the previous flush, and the log replays the rest"
                 );
                 self.report(&path, Some(offset), what, None);
             }
             Err(manifest::FileDamage { path, offset, description: what }) => {
-                self.report(&path, offset, what, Some(Damage::Rows));
+                self.report(&path, offset, what, Some(DamageKind::Rows));
                 return false;
             }
         }
@@ -291,13 +292,13 @@ impl Checker<'_> {
             Ok(()) => {}
             Err(error) => {
                 let (path, offset) = tables::location_in_error(&error).unwrap_or((dir.to_owned(), None));
-                self.report(&path, offset, error, Some(Damage::Rows));
+                self.report(&path, offset, error, Some(DamageKind::Rows));
                 return false;
             }
         }
         let tables = fs::read_dir(dir).into_iter().flatten().flatten();
         for entry in tables.filter(|entry| entry.path().extension().is_some_and(|e| e == "sst")) {
-            self.summary.tables += 1;
+            self.summary.table_files += 1;
             self.summary.table_bytes += entry.metadata().map_or(0, |m| m.len());
         }
         true

@@ -110,11 +110,11 @@ async fn free_port() -> (TcpListener, u16) {
 /// Returns settings that checkpoint and purge as early as possible.
 pub fn eager() -> CheckpointConfig {
     CheckpointConfig {
-        log_bytes: 1,
-        age: Duration::ZERO,
+        after_applied_bytes: 1,
+        after_elapsed: Duration::ZERO,
         log_bytes_max: 1 << 30,
         silent_follower_timeout: Duration::ZERO,
-        interval: Duration::from_millis(20),
+        check_interval: Duration::from_millis(20),
     }
 }
 
@@ -176,7 +176,7 @@ impl Cluster {
         let (listener, port) = free_port().await;
         let node = self.members.len() as u64 + 1;
         let member =
-            Member { node, endpoint: format!("client-{node}:7300"), peer_endpoint: format!("127.0.0.1:{port}") };
+            Member { node, client_endpoint: format!("client-{node}:7300"), peer_endpoint: format!("127.0.0.1:{port}") };
         self.members.push(member.clone());
         let config = self.config(self.members.len() - 1);
         let node = Node::open(config, listener, |_| Counters::default()).await.expect("opens");
@@ -228,7 +228,7 @@ impl Cluster {
     pub async fn move_node(&mut self, at: usize) {
         let (_, port) = free_port().await;
         let member = &mut self.members[at];
-        member.endpoint = format!("moved-{}:7300", member.node);
+        member.client_endpoint = format!("moved-{}:7300", member.node);
         member.peer_endpoint = format!("127.0.0.1:{port}");
     }
 
@@ -246,7 +246,7 @@ impl Cluster {
         loop {
             let (at, term) = until("a leader", || {
                 self.nodes.iter().enumerate().find_map(|(at, node)| {
-                    let leadership = node.as_ref()?.group(partition)?.leadership().borrow().clone();
+                    let leadership = node.as_ref()?.group(partition)?.watch_leadership().borrow().clone();
                     leadership.we_lead.then_some((at, leadership.term))
                 })
             })
@@ -303,7 +303,7 @@ impl Cluster {
 
 /// Waits until the group's leadership satisfies `what`.
 pub async fn leadership(group: &Group<Counters>, what: impl Fn(&Leadership) -> bool) -> Leadership {
-    let mut leadership = group.leadership();
+    let mut leadership = group.watch_leadership();
     let found = tokio::time::timeout(LIMIT, leadership.wait_for(|l| what(l))).await;
     found.expect("in time").expect("open").clone()
 }

@@ -13,7 +13,7 @@ use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::type_config::TypeConfigExt;
 use openraft::vote::leader_id_std::{CommittedLeaderId, LeaderId};
 use openraft::{EntryPayload, RaftLogReader};
-use raft::log::{FileIo, GroupLog, Log, LogConfig, LogFile, WrapFiles};
+use raft::log::{FileIo, FileWrappingIo, GroupLog, Log, LogConfig, LogFile};
 use raft::types::{Payload, TypeConfig};
 
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
@@ -155,7 +155,7 @@ impl Faulty {
     }
 }
 
-impl WrapFiles for Faulty {
+impl FileWrappingIo for Faulty {
     fn wrap(&self, file: Box<dyn LogFile>) -> Box<dyn LogFile> {
         Box::new(FaultyFile { inner: file, faults: self.faults.clone() })
     }

@@ -80,7 +80,10 @@ struct CommitBatcher<C: RaftTypeConfig, S> {
 /// append covers it. Between beats, an append keeps the previous append's commit index.
 ///
 /// The first append passes unchanged, because it probes the follower's position.
-pub fn batch_commits<C, S>(appends: S, beat: CommitBeat<C>) -> BoxStream<'static, AppendEntriesRequest<C>>
+pub fn delay_commit_index_until_beat<C, S>(
+    appends: S,
+    beat: CommitBeat<C>,
+) -> BoxStream<'static, AppendEntriesRequest<C>>
 where
     C: RaftTypeConfig,
     S: Stream<Item = AppendEntriesRequest<C>> + Send + Unpin + 'static,
@@ -107,11 +110,11 @@ where
         if C::now() >= sent_at + SEND_AT_ONCE_AFTER_IDLE {
             return Some(self.record_sent(append));
         }
-        let PlannedBeat { at, send_now_signal: mut hurried } =
+        let PlannedBeat { at, send_now_signal: mut send_now } =
             self.pending_beat.get_or_insert_with(|| self.beat.next()).clone();
         while append.entries.is_empty() {
             let wait = at.saturating_duration_since(C::now());
-            match C::select3(self.appends.next(), &mut hurried, C::sleep(wait)).await {
+            match C::select3(self.appends.next(), &mut send_now, C::sleep(wait)).await {
                 Select3::First(Some(next)) => append = next,
                 _ => return Some(self.record_sent(append)),
             }

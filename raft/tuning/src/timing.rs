@@ -52,7 +52,7 @@ impl Timing {
 
     /// Returns the longest round trip with which a leader can work. An acknowledgement counts from when its request was
     /// sent, so a slower one leaves almost nothing of the leader's [`leader_lease`](Self::leader_lease).
-    pub fn round_trip_max(&self) -> Duration {
+    pub fn tolerable_round_trip_max(&self) -> Duration {
         self.leader_lease() * 5 / 6
     }
 

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::dispatcher::{
-    Config, Decision, Dispatcher, ExtendResult, HeldLease, Hello, Marks, Outcome, ProposalTicket, Term, Topic,
-    WorkResult,
+    Config, Dispatcher, ExecutorLeaseRef, ExtendResult, Hello, Marks, ProposalResult, ProposalTicket, ReportedOutcome,
+    TermStart, Topic, WorkResult,
 };
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::record;
@@ -16,8 +16,8 @@ use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Now, Timestamp};
 
-use crate::dues::AppliedEntry;
-use crate::rows::StoreRows;
+use crate::due_times::AppliedEntry;
+use crate::rows::StoreAsRowSource;
 
 /// Floors are raised when no trigger has ended for this long, so that a burst finishes first. It is short, so that a
 /// partition becomes idle soon after its last completion.
@@ -35,11 +35,16 @@ pub struct Proposal {
 }
 
 impl Proposal {
-    pub fn new(ticket: ProposalTicket, command: &Kind) -> Proposal {
+    pub fn new(ticket: ProposalTicket, command: &CommandKind) -> Proposal {
         // These commands end no trigger, so they must not cause floors to be raised again. `Release` moves a lane's
         // released mark, and `ClearCompleted` removes completed rows above its floor.
-        let may_end_triggers =
-            !matches!(command, Kind::RaiseFloor(_) | Kind::ClearCompleted(_) | Kind::Release(_) | Kind::SetShare(_));
+        let may_end_triggers = !matches!(
+            command,
+            CommandKind::RaiseFloor(_)
+                | CommandKind::ClearCompleted(_)
+                | CommandKind::Release(_)
+                | CommandKind::SetShare(_)
+        );
         Proposal { ticket, may_end_triggers }
     }
 }
@@ -58,8 +63,8 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// Creates the driver of a term. It knows no topics until [`begin`](Self::begin).
-    pub fn new(config: Config, term: Term, now: Now, elapsed: Duration) -> Driver {
+    /// Creates the driver of a term. It knows no topics until [`start_with_topics`](Self::start_with_topics).
+    pub fn new(config: Config, term: TermStart, now: Now, elapsed: Duration) -> Driver {
         // An earlier leader may have left ended rows above the floors.
         let floors_deadline = elapsed + FLOORS_QUIET_TIME;
         let dispatcher = Dispatcher::new(config, term, now);
@@ -74,7 +79,12 @@ impl Driver {
 
     /// Starts from the replica's current watermark and topics. Entries applied earlier need not be passed in, because
     /// the dispatcher reads their rows.
-    pub fn begin(&mut self, now: Now, watermark: Timestamp, topics: impl IntoIterator<Item = record::Topic>) {
+    pub fn start_with_topics(
+        &mut self,
+        now: Now,
+        watermark: Timestamp,
+        topics: impl IntoIterator<Item = record::Topic>,
+    ) {
         self.dispatcher.advance_watermark(watermark, []);
         topics.into_iter().for_each(|topic| self.set_topic(now, topic));
     }
@@ -111,7 +121,13 @@ impl Driver {
 
     /// Passes the result of a proposal to the dispatcher. Call it after [`handle_entry`](Self::handle_entry) for the
     /// entry that contained the proposal.
-    pub fn handle_proposal_result(&mut self, now: Now, elapsed: Duration, proposal: Proposal, decision: Decision) {
+    pub fn handle_proposal_result(
+        &mut self,
+        now: Now,
+        elapsed: Duration,
+        proposal: Proposal,
+        decision: ProposalResult,
+    ) {
         if proposal.may_end_triggers {
             if self.raise_floors_at.is_none() {
                 self.floors_deadline = elapsed + FLOORS_INTERVAL;
@@ -120,7 +136,7 @@ impl Driver {
             self.raise_floors_at =
                 Some(self.last_raised_at.map_or(soon, |last_raised_at| soon.max(last_raised_at + FLOORS_INTERVAL)));
         }
-        self.dispatcher.handle_decision(now, proposal.ticket, decision);
+        self.dispatcher.handle_proposal_result(now, proposal.ticket, decision);
     }
 
     /// Returns when to call [`raise_floors_if_due`](Self::raise_floors_if_due) next.
@@ -145,7 +161,7 @@ impl Driver {
         now: Now,
         executor: Arc<str>,
         namespace: Arc<str>,
-        leases: Vec<HeldLease>,
+        leases: Vec<ExecutorLeaseRef>,
         adopt_as_offers: bool,
         rows: &dyn Read,
     ) -> Result<ExtendResult, StoreError> {
@@ -162,7 +178,7 @@ impl Driver {
                 accepts_offers: adopt_as_offers,
                 ..Hello::default()
             };
-            let welcome = self.dispatcher.open_session(now, hello, &StoreRows(rows))?;
+            let welcome = self.dispatcher.open_session(now, hello, &StoreAsRowSource(rows))?;
             self.dispatcher.close_session(welcome.session);
             result.lost.retain(|lease| !welcome.adopted.contains(lease));
             result.extended.extend(welcome.adopted);
@@ -172,14 +188,14 @@ impl Driver {
 
     /// Adopts the leases of outcomes that an executor reports without a stream.
     ///
-    /// A concurrency limit may still count [leases of an earlier leader](Dispatcher::has_unknown_leases) that no
-    /// executor has presented. In that case, call this before reporting the outcomes, so that they free their
-    /// concurrency slots.
+    /// A concurrency limit may still count [leases of an earlier
+    /// leader](Dispatcher::counts_unreported_inherited_leases) that no executor has presented. In that case, call this
+    /// before reporting the outcomes, so that they free their concurrency slots.
     pub fn adopt_reported_leases(
         &mut self,
         now: Now,
         executor: &Arc<str>,
-        outcomes: &[Outcome],
+        outcomes: &[ReportedOutcome],
         rows: &dyn Read,
     ) -> Result<(), StoreError> {
         for outcomes in outcomes.chunk_by(|one, next| one.lease.namespace == next.lease.namespace) {
@@ -207,8 +223,8 @@ impl Driver {
         self.known_topics.insert(id);
         self.dispatcher
             .set_topic(now, Topic { id, namespace: topic.namespace.into(), name: topic.name.into(), settings });
-        self.dispatcher.set_share(now, id, topic.version, topic.share.as_deref());
-        self.dispatcher.set_lease_history(id, topic.former_lease_durations);
+        self.dispatcher.set_share(now, id, topic.settings_version, topic.share.as_deref());
+        self.dispatcher.set_former_lease_durations(id, topic.former_lease_durations);
         for class in Class::DELIVERABLE {
             let marks = lanes[class as usize];
             self.dispatcher
@@ -227,12 +243,12 @@ mod tests {
     #[test]
     fn work_postpones_the_raising_of_floors_up_to_a_limit() {
         let now = Now { time: Timestamp::MIN, uptime: Uptime::default() };
-        let term = Term { epoch: 0, term: 1, first_index: 1, watermark: Timestamp::MIN };
+        let term = TermStart { epoch: 0, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut driver = Driver::new(Config::default(), term, now, Duration::ZERO);
         driver.raise_floors_if_due(FLOORS_QUIET_TIME, 0);
         let mut end_at = |ms: u64| {
             let proposal = Proposal { ticket: ProposalTicket(1), may_end_triggers: true };
-            driver.handle_proposal_result(now, Duration::from_millis(ms), proposal, Decision::ProposeAgain);
+            driver.handle_proposal_result(now, Duration::from_millis(ms), proposal, ProposalResult::ProposeAgain);
             driver.raise_floors_at().map(|at| at.as_millis())
         };
         assert_eq!([60_000, 60_200, 69_900].map(&mut end_at), [60_300, 60_500, 70_000].map(Some));

@@ -2,34 +2,36 @@
 
 use bytes::Bytes;
 use prost::Message;
-use scheduler::command::{Change, Command, Kind, When};
+use scheduler::command::{Command, CommandKind, TransactChange, When};
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
 
 /// Each trigger that an entry creates needs a generation number, and an entry has a limited supply of them. A business
 /// command reserves this many: its own, and one for each trigger that it schedules. A command about a single record
-/// schedules at most seven. Others use [`Commands::with_room_for_triggers`].
+/// schedules at most seven. Others use [`EncodedCommands::with_reserved_generations`].
 const BUSINESS_GENERATIONS: usize = 8;
 
 /// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
 /// notifies the business domain, which may schedule triggers in response.
-fn generations_needed(kind: &Kind) -> usize {
+fn generations_needed(kind: &CommandKind) -> usize {
     match kind {
-        Kind::Business(_) | Kind::Retry(_) | Kind::Fail(_) | Kind::Skip(_) => BUSINESS_GENERATIONS,
-        Kind::Complete(command) if !command.business_command.is_empty() => BUSINESS_GENERATIONS,
-        Kind::Transact(command) => command.operations.len().max(1),
+        CommandKind::Business(_) | CommandKind::Retry(_) | CommandKind::Fail(_) | CommandKind::Skip(_) => {
+            BUSINESS_GENERATIONS
+        }
+        CommandKind::Complete(command) if !command.business_command.is_empty() => BUSINESS_GENERATIONS,
+        CommandKind::Transact(command) => command.operations.len().max(1),
         _ => 1,
     }
 }
 
 /// Returns whether the command has a due time relative to the time of its entry.
-fn has_relative_due_time(kind: &Kind) -> bool {
+fn has_relative_due_time(kind: &CommandKind) -> bool {
     match kind {
-        Kind::Schedule(command) => matches!(command.when, Some(When::After(_))),
-        Kind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
-        Kind::Transact(command) => command.operations.iter().any(|operation| match &operation.change {
-            Some(Change::Schedule(command)) => matches!(command.when, Some(When::After(_))),
-            Some(Change::Reschedule(command)) => matches!(command.when, Some(When::After(_))),
+        CommandKind::Schedule(command) => matches!(command.when, Some(When::After(_))),
+        CommandKind::Reschedule(command) => matches!(command.when, Some(When::After(_))),
+        CommandKind::Transact(command) => command.operations.iter().any(|operation| match &operation.change {
+            Some(TransactChange::Schedule(command)) => matches!(command.when, Some(When::After(_))),
+            Some(TransactChange::Reschedule(command)) => matches!(command.when, Some(When::After(_))),
             _ => false,
         }),
         _ => false,
@@ -38,7 +40,7 @@ fn has_relative_due_time(kind: &Kind) -> bool {
 
 /// Commands that must go into the same entry. The caller encodes them, so that the proposer only concatenates bytes.
 #[derive(Debug, Default)]
-pub struct Commands {
+pub struct EncodedCommands {
     /// Each command encoded as a field of the entry, with tag and length.
     encoded: Vec<u8>,
     count: usize,
@@ -46,10 +48,10 @@ pub struct Commands {
     has_relative_due_time: bool,
 }
 
-impl Commands {
+impl EncodedCommands {
     /// Encodes a single command.
-    pub fn of(kind: Kind) -> Commands {
-        let mut commands = Commands::default();
+    pub fn of(kind: CommandKind) -> EncodedCommands {
+        let mut commands = EncodedCommands::default();
         // The size limit does not apply to the first command.
         commands.try_push(&Command { kind: Some(kind) }, 0);
         commands
@@ -57,22 +59,22 @@ impl Commands {
 
     /// Reserves generation numbers for further triggers that the commands may schedule.
     #[must_use]
-    pub fn with_room_for_triggers(self, triggers: usize) -> Commands {
-        Commands { reserved_generations: self.reserved_generations + triggers, ..self }
+    pub fn with_reserved_generations(self, triggers: usize) -> EncodedCommands {
+        EncodedCommands { reserved_generations: self.reserved_generations + triggers, ..self }
     }
 
     /// Adds a command. Returns false if it would exceed `bytes_max` or the generation numbers of one entry. The first
     /// command always fits.
     ///
     /// Also returns false if relative and absolute due times would be mixed. While the leader does not trust its clock,
-    /// it rejects relative due times, and with them all commands in the same `Commands`.
+    /// it rejects relative due times, and with them all commands in the same `EncodedCommands`.
     pub fn try_push(&mut self, command: &Command, bytes_max: usize) -> bool {
         let (generations, is_relative) =
             command.kind.as_ref().map_or((1, false), |kind| (generations_needed(kind), has_relative_due_time(kind)));
         let length = command.encoded_len();
         let bytes = 1 + prost::length_delimiter_len(length) + length;
-        let fits = self.bytes() + bytes <= bytes_max
-            && self.reserved_generations + generations <= Generation::COMMANDS_PER_ENTRY_MAX;
+        let fits = self.encoded_len() + bytes <= bytes_max
+            && self.reserved_generations + generations <= Generation::GENERATIONS_PER_ENTRY_MAX;
         if self.count > 0 && !(fits && is_relative == self.has_relative_due_time) {
             return false;
         }
@@ -89,7 +91,7 @@ impl Commands {
 
     /// Adds commands without the checks of [`try_push`](Self::try_push). While the leader does not trust its clock, one
     /// relative due time makes it reject them all.
-    pub fn append(&mut self, other: Commands) {
+    pub fn append(&mut self, other: EncodedCommands) {
         self.encoded.extend(other.encoded);
         self.count += other.count;
         self.reserved_generations += other.reserved_generations;
@@ -101,7 +103,7 @@ impl Commands {
     }
 
     /// Returns their encoded size in an entry.
-    pub fn bytes(&self) -> usize {
+    pub fn encoded_len(&self) -> usize {
         self.encoded.len()
     }
 
@@ -117,8 +119,12 @@ impl Commands {
 }
 
 /// Encodes an entry. The bytes are identical to prost's encoding of [`scheduler::command::Entry`].
-pub fn encode<'a>(time: Timestamp, commands: impl Iterator<Item = &'a Commands> + Clone, feature_level: u32) -> Bytes {
-    let bytes: usize = commands.clone().map(Commands::bytes).sum();
+pub fn encode<'a>(
+    time: Timestamp,
+    commands: impl Iterator<Item = &'a EncodedCommands> + Clone,
+    feature_level: u32,
+) -> Bytes {
+    let bytes: usize = commands.clone().map(EncodedCommands::encoded_len).sum();
     let mut payload = Vec::with_capacity(bytes + 24);
     prost::encoding::uint64::encode(1, &time.as_millis(), &mut payload);
     for part in commands {
@@ -135,35 +141,35 @@ mod tests {
     use super::*;
 
     fn schedule(when: When) -> Command {
-        Command { kind: Some(Kind::Schedule(Schedule { when: Some(when), ..Default::default() })) }
+        Command { kind: Some(CommandKind::Schedule(Schedule { when: Some(when), ..Default::default() })) }
     }
 
     #[test]
     fn an_entry_has_the_same_bytes_as_with_prost() {
-        let cancel = Kind::Cancel(Cancel { id: "a".into(), ..Default::default() });
+        let cancel = CommandKind::Cancel(Cancel { id: "a".into(), ..Default::default() });
         let all = vec![Command { kind: Some(cancel.clone()) }, schedule(When::At(1)), schedule(When::At(2))];
-        let mut two = Commands::default();
+        let mut two = EncodedCommands::default();
         assert!(all[1..].iter().all(|command| two.try_push(command, 1_024)));
-        let written = encode(Timestamp::from_millis(5), [&Commands::of(cancel), &two].into_iter(), 3);
+        let written = encode(Timestamp::from_millis(5), [&EncodedCommands::of(cancel), &two].into_iter(), 3);
         assert_eq!(written, Entry { time: 5, commands: all, feature_level: 3 }.encode_to_vec());
     }
 
     #[test]
     fn reserved_room_is_not_given_to_other_commands() {
-        let mut commands = Commands::of(schedule(When::At(1)).kind.unwrap()).with_room_for_triggers(400);
+        let mut commands = EncodedCommands::of(schedule(When::At(1)).kind.unwrap()).with_reserved_generations(400);
         while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
-        assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX - 400);
+        assert_eq!(commands.count(), Generation::GENERATIONS_PER_ENTRY_MAX - 400);
     }
 
     #[test]
     fn commands_join_while_they_fit_and_count_time_alike() {
-        let mut commands = Commands::default();
+        let mut commands = EncodedCommands::default();
         assert!(commands.try_push(&schedule(When::At(1)), 0), "the first always fits");
-        let one = commands.bytes();
+        let one = commands.encoded_len();
         assert!(!commands.try_push(&schedule(When::At(1)), 2 * one - 1));
         assert!(!commands.try_push(&schedule(When::After(1)), usize::MAX));
         assert!(commands.try_push(&schedule(When::At(1)), 2 * one));
         while commands.try_push(&schedule(When::At(1)), usize::MAX) {}
-        assert_eq!(commands.count(), Generation::COMMANDS_PER_ENTRY_MAX);
+        assert_eq!(commands.count(), Generation::GENERATIONS_PER_ENTRY_MAX);
     }
 }

@@ -26,7 +26,7 @@
 //! 7. [`rows`] gives the dispatcher read access to the store.
 
 pub mod driver;
-pub mod dues;
+pub mod due_times;
 pub mod entry;
 pub mod queue;
 pub mod rounds;

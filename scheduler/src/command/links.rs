@@ -16,7 +16,7 @@ pub struct Links {
     pub parent: String,
     /// Set for a parent.
     #[prost(message, optional, tag = "4")]
-    pub children: Option<Children>,
+    pub children: Option<ParentOptions>,
     #[prost(message, optional, tag = "5")]
     pub concurrency: Option<Concurrency>,
 }
@@ -31,7 +31,7 @@ impl Links {
 
 /// The rule by which a parent waits for its children.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct Children {
+pub struct ParentOptions {
     /// A child that is a dead letter stays pending until it is dropped.
     #[prost(bool, tag = "1")]
     pub wait_for_dead_letters: bool,

@@ -17,14 +17,14 @@ mod trigger;
 use bytes::Bytes;
 
 pub use lane::{ClearCompleted, RaiseFloor, Release};
-pub use links::{Children, CloseChildren, Concurrency, Links};
-pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, Retry, SkipLate, Token};
+pub use links::{CloseChildren, Concurrency, Links, ParentOptions};
+pub use outcome::{Complete, CompleteRun, DeliveryRef, Fail, FencingToken, Retry, SkipLate};
 pub use pause::SetPause;
 pub use settings::{DeleteTopic, NamespaceSettings, Pause, RetryPolicy, SetNamespace, SetTopic, TopicSettings};
-pub use share::{AssignmentId, LimitPart, SetShare, Share};
+pub use share::{AssignmentId, SetShare, Share, ShareOfLimit};
 pub use trigger::{
-    Abort, Cancel, Change, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow,
-    Schedule, Skip, Transact, When,
+    Abort, Cancel, Drop, IfExists, Label, LocalTime, Operation, Requeue, Reschedule, RetryNow, RunNow, Schedule, Skip,
+    Transact, TransactChange, When,
 };
 
 /// One log entry.
@@ -34,7 +34,7 @@ pub struct Entry {
     /// previous entry's time.
     #[prost(uint64, tag = "1")]
     pub time: u64,
-    /// At most [`Generation::COMMANDS_PER_ENTRY_MAX`](crate::lane::Generation::COMMANDS_PER_ENTRY_MAX).
+    /// At most [`Generation::GENERATIONS_PER_ENTRY_MAX`](crate::lane::Generation::GENERATIONS_PER_ENTRY_MAX).
     #[prost(message, repeated, tag = "2")]
     pub commands: Vec<Command>,
     /// The feature level a replica needs to apply this entry.
@@ -46,15 +46,15 @@ pub struct Entry {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Command {
     #[prost(
-        oneof = "Kind",
+        oneof = "CommandKind",
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25"
     )]
-    pub kind: Option<Kind>,
+    pub kind: Option<CommandKind>,
 }
 
 /// The kinds of command.
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub enum Kind {
+pub enum CommandKind {
     /// Creates a trigger.
     #[prost(message, tag = "1")]
     Schedule(Schedule),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 /// A fencing token. It increases with every delivery of a partition, and is compared field by field.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-pub struct Token {
+pub struct FencingToken {
     /// The cluster epoch, which changes when the cluster is restored from a backup.
     #[prost(uint64, tag = "1")]
     pub epoch: u64,
@@ -26,7 +26,7 @@ pub struct DeliveryRef {
     #[prost(uint64, tag = "3")]
     pub generation: u64,
     #[prost(message, optional, tag = "4")]
-    pub token: Option<Token>,
+    pub token: Option<FencingToken>,
     /// The attempt number of the delivery, counted from 1.
     #[prost(uint32, tag = "5")]
     pub attempt: u32,
@@ -68,10 +68,10 @@ pub struct CompleteRun {
     pub executor_counts: Vec<u32>,
     /// The token of the first position.
     #[prost(message, optional, tag = "6")]
-    pub token: Option<Token>,
+    pub token: Option<FencingToken>,
     /// For each further position, the difference between its token counter and the previous one.
     #[prost(sint64, repeated, tag = "7")]
-    pub counter_deltas: Vec<i64>,
+    pub token_counter_deltas: Vec<i64>,
     /// The trigger id of each position, preceded by one byte for its length. With them, apply does not have to read the
     /// rows. Empty and ignored below feature level 3.
     #[prost(bytes = "bytes", tag = "8")]

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::lane::{Class, LaneId, Position};
 
-use super::{CompleteRun, Token};
+use super::{CompleteRun, FencingToken};
 
 /// One success, before encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct DecodedSuccess<'a> {
     pub executor: &'a str,
     /// Index of `executor` in [`CompleteRun::executors`].
     pub executor_index: usize,
-    pub token: Token,
+    pub token: FencingToken,
 }
 
 /// The reason why a run is invalid. It indicates a bug in the leader, and the whole run is rejected.
@@ -67,7 +67,7 @@ pub fn encode<'a>(
         executors: Vec::new(),
         executor_counts: Vec::new(),
         token: None,
-        counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
+        token_counter_deltas: Vec::with_capacity(count.saturating_sub(1)),
         ids: Bytes::new(),
     };
     let mut previous: Option<&Success> = None;
@@ -79,9 +79,9 @@ pub fn encode<'a>(
         run.generation_deltas.push(delta as i64);
         match previous {
             Some(previous) => {
-                run.counter_deltas.push(success.token_counter.wrapping_sub(previous.token_counter) as i64)
+                run.token_counter_deltas.push(success.token_counter.wrapping_sub(previous.token_counter) as i64)
             }
-            None => run.token = Some(Token { epoch, term, counter: success.token_counter }),
+            None => run.token = Some(FencingToken { epoch, term, counter: success.token_counter }),
         }
         // Each of `executor_counts` is the number of consecutive successes of the executor at the same index.
         match run.executor_counts.last_mut() {
@@ -126,7 +126,7 @@ pub fn decode(run: &CompleteRun) -> Result<DecodedSuccesses<'_>, MalformedRun> {
     let count = run.due_deltas.len();
     let lengths = [
         ("generation_deltas", run.generation_deltas.len() as u64, count as u64),
-        ("counter_deltas", run.counter_deltas.len() as u64, count.saturating_sub(1) as u64),
+        ("counter_deltas", run.token_counter_deltas.len() as u64, count.saturating_sub(1) as u64),
         ("executor_counts", run.executor_counts.len() as u64, run.executors.len() as u64),
         ("executors", run.executor_counts.iter().map(|&n| u64::from(n)).sum(), count as u64),
     ];
@@ -137,7 +137,7 @@ pub fn decode(run: &CompleteRun) -> Result<DecodedSuccesses<'_>, MalformedRun> {
     }
     let token = match run.token {
         Some(token) => token,
-        None if count == 0 => Token::default(),
+        None if count == 0 => FencingToken::default(),
         None => return Err(MalformedRun::Token),
     };
     let mut last = Position::MIN;
@@ -178,7 +178,7 @@ pub struct DecodedSuccesses<'a> {
     lane: LaneId,
     index: usize,
     last: Position,
-    token: Token,
+    token: FencingToken,
     /// The index of the previous item's executor, plus one.
     next_executor_index: usize,
     /// Number of remaining items of that executor.
@@ -200,7 +200,7 @@ impl<'a> Iterator for DecodedSuccesses<'a> {
         }
         let position = position_at(self.run, self.index, self.last)?;
         if self.index > 0 {
-            let delta = self.run.counter_deltas[self.index - 1];
+            let delta = self.run.token_counter_deltas[self.index - 1];
             self.token.counter = self.token.counter.wrapping_add(delta as u64);
         }
         while self.executor_items_left == 0 {
@@ -261,7 +261,7 @@ mod tests {
             for (item, success) in items.zip(&successes) {
                 prop_assert_eq!(item.position, success.position);
                 prop_assert_eq!(item.executor, &*success.executor);
-                prop_assert_eq!(item.token, Token { epoch: 7, term: 9, counter: success.token_counter });
+                prop_assert_eq!(item.token, FencingToken { epoch: 7, term: 9, counter: success.token_counter });
                 count += 1;
             }
             prop_assert_eq!(count, successes.len());
@@ -278,9 +278,9 @@ mod tests {
             token in any::<bool>(),
         ) {
             let executors = executor_counts.iter().map(u32::to_string).collect();
-            let token = token.then(Token::default);
+            let token = token.then(FencingToken::default);
             let run = CompleteRun {
-                lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, token, counter_deltas,
+                lane: lane % 8, due_deltas, generation_deltas, executors, executor_counts, token, token_counter_deltas: counter_deltas,
                 ids: Bytes::new(),
             };
             if let Ok(items) = decode(&run) {

@@ -5,7 +5,7 @@
 pub struct SetShare {
     /// The topic's number in this partition.
     #[prost(uint32, tag = "1")]
-    pub topic: u32,
+    pub topic_id: u32,
     /// It is rejected unless its revision follows the stored one, so a repeated command changes nothing.
     #[prost(message, required, tag = "2")]
     pub share: Share,
@@ -16,20 +16,20 @@ pub struct SetShare {
 pub struct Share {
     /// The cluster epoch in which it was assigned. In another epoch, that is after a restore, the share is empty.
     #[prost(uint64, tag = "1")]
-    pub epoch: u64,
+    pub cluster_epoch: u64,
     /// Increases with every change of the share or of the topic's settings.
     #[prost(uint64, tag = "2")]
     pub revision: u64,
     /// The latest assignment of the coordinator (the leader of partition 0) that the partition has carried out.
     #[prost(message, required, tag = "3")]
-    pub assignment: AssignmentId,
+    pub assignment_id: AssignmentId,
     /// Its part of the concurrency limit, in deliveries.
     #[prost(message, required, tag = "4")]
-    pub concurrency: LimitPart,
+    pub concurrency: ShareOfLimit,
     /// Its part of the rate limit, as a number of the equal [units](crate::shares::rate_units) into which that limit is
     /// divided.
     #[prost(message, required, tag = "5")]
-    pub rate: LimitPart,
+    pub rate: ShareOfLimit,
     /// The executors with streams that may hold leases, sorted.
     #[prost(string, repeated, tag = "6")]
     pub executors: Vec<String>,
@@ -43,7 +43,7 @@ pub struct Share {
 
 /// A partition's part of one limit.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct LimitPart {
+pub struct ShareOfLimit {
     /// The amount that the partition may use.
     #[prost(uint32, tag = "1")]
     pub granted: u32,

@@ -177,13 +177,13 @@ impl Transact {
 /// One operation of a [`Transact`]. After decoding, `change` is `None` if this build does not know the kind.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Operation {
-    #[prost(oneof = "Change", tags = "1, 2, 3, 4")]
-    pub change: Option<Change>,
+    #[prost(oneof = "TransactChange", tags = "1, 2, 3, 4")]
+    pub change: Option<TransactChange>,
 }
 
 /// The commands that can be part of a [`Transact`], with the numbers they have in [`Kind`](super::Kind).
 #[derive(Clone, PartialEq, prost::Oneof)]
-pub enum Change {
+pub enum TransactChange {
     #[prost(message, tag = "1")]
     Schedule(Schedule),
     #[prost(message, tag = "2")]

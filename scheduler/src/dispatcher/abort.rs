@@ -2,8 +2,8 @@
 
 use super::Dispatcher;
 use super::leases::Lease;
-use super::types::{HeldLease, Origin, RowLocation, RowSource};
-use crate::command::{Abort, Kind};
+use super::types::{ExecutorLeaseRef, OutcomeSender, RowLocation, RowSource};
+use crate::command::{Abort, CommandKind};
 use crate::lane::{Generation, LaneId, Position};
 use crate::record::Meta;
 use crate::store::StoreError;
@@ -17,19 +17,19 @@ impl Dispatcher {
     /// If the source cannot be read, nothing is proposed.
     pub fn abort(
         &mut self,
-        from: Origin,
+        from: OutcomeSender,
         mut command: Abort,
         generation: Generation,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
-        let located = source.locate(&command.namespace, &[(&command.id, generation)])?.pop().flatten();
+        let located = source.locate_fired(&command.namespace, &[(&command.id, generation)])?.pop().flatten();
         let withheld = located.filter(|row| self.was_never_delivered(row));
         if let Some(row) = withheld {
             self.withhold_from_delivery(&command.id, row);
         }
         command.undelivered_generation = withheld.map_or(0, |_| generation.number());
-        self.proposals.propose_single(
-            Kind::Abort(command),
+        self.proposals.propose_unmerged_outcome(
+            CommandKind::Abort(command),
             withheld.and_then(|_| self.leases.get(generation)),
             Some((from, 0)),
         );
@@ -40,7 +40,8 @@ impl Dispatcher {
     pub(super) fn was_never_delivered(&self, row: &RowLocation) -> bool {
         // The cluster that a backup came from may have delivered a trigger that fires only now in the restored one.
         let is_restored = self.term.epoch > Meta::initial().epoch;
-        let deliverable_since_index = if is_restored { row.position.generation.log_index() } else { row.fired.index };
+        let deliverable_since_index =
+            if is_restored { row.position.generation.log_index() } else { row.firing_entry.index };
         deliverable_since_index >= self.term.first_index
             && self.leases.get(row.position.generation).is_none()
             && self.topics.lane(row.lane).is_some_and(|lane| lane.is_first_delivery(row.position))
@@ -55,9 +56,11 @@ impl Dispatcher {
     /// Notifies the executor of a row that it has lost the lease. An executor that polls, and so has no stream, finds
     /// out when it next extends the lease.
     pub(super) fn queue_lease_revocation(&mut self, lane: LaneId, position: Position) {
-        let Some(held) = self.leases.at(lane, position).filter(|held| held.is_working()) else { return };
+        let Some(held) = self.leases.get_by_position(lane, position).filter(|held| held.is_awaiting_outcome()) else {
+            return;
+        };
         let Some(session) = self.sessions.get(held.session).filter(|session| !session.is_poll) else { return };
-        let lease = HeldLease {
+        let lease = ExecutorLeaseRef {
             namespace: session.namespace.clone(),
             id: held.id.clone(),
             generation: position.generation,

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{Dispatcher, Topic, TopicState};
-use crate::command::{DeliveryRef, Kind, Token};
+use crate::command::{CommandKind, DeliveryRef, FencingToken};
 use crate::lane::{Generation, LaneId, TopicId};
 use crate::record::error_group;
-use crate::reply::{Outcome, Reply};
+use crate::reply::{Reply, TriggerStatus};
 use crate::time::{Now, Timestamp, Uptime};
 
 /// Maximum number of a topic's minutes that are kept until the caller takes them.
@@ -41,7 +41,7 @@ pub struct MinuteActivity {
     pub saturated_attempts: u64,
     /// The sum of the times from dispatch to outcome.
     #[prost(uint64, tag = "8")]
-    pub run_ms: u64,
+    pub total_run_ms: u64,
     /// The earliest dispatch, which may be before the minute.
     #[prost(uint64, tag = "9")]
     pub first_dispatch_ms: u64,
@@ -53,7 +53,7 @@ pub struct MinuteActivity {
     pub busy_second_bits: u64,
     /// The most handlers that the topic's executors had together, or 0 if that is unknown. Field 12 is retired.
     #[prost(uint32, tag = "13")]
-    pub handlers: u32,
+    pub peak_handler_count: u32,
 }
 
 /// The failed attempts whose errors are similar: [`error_group`] reduces them to the same text.
@@ -76,7 +76,7 @@ impl MinuteActivity {
     pub const MINUTE_MS: u64 = 60_000;
 
     /// Returns the empty minute that contains `time`.
-    pub fn at(time: Timestamp) -> MinuteActivity {
+    pub fn empty_at(time: Timestamp) -> MinuteActivity {
         MinuteActivity {
             start_ms: time.as_millis() - time.as_millis() % MinuteActivity::MINUTE_MS,
             ..MinuteActivity::default()
@@ -99,10 +99,10 @@ impl MinuteActivity {
         }
         self.timed_attempts += other.timed_attempts;
         self.saturated_attempts += other.saturated_attempts;
-        self.run_ms += other.run_ms;
+        self.total_run_ms += other.total_run_ms;
         self.last_outcome_ms = self.last_outcome_ms.max(other.last_outcome_ms);
         self.busy_second_bits |= other.busy_second_bits;
-        self.handlers = self.handlers.max(other.handlers);
+        self.peak_handler_count = self.peak_handler_count.max(other.peak_handler_count);
     }
 
     /// Counts an attempt that ran from `dispatch_ms` to `outcome_ms`, which is in this minute.
@@ -112,7 +112,7 @@ impl MinuteActivity {
         self.first_dispatch_ms =
             if self.timed_attempts == 0 { dispatch_ms } else { self.first_dispatch_ms.min(dispatch_ms) };
         self.last_outcome_ms = self.last_outcome_ms.max(outcome_ms);
-        self.run_ms += outcome_ms - dispatch_ms;
+        self.total_run_ms += outcome_ms - dispatch_ms;
         self.timed_attempts += 1;
         self.saturated_attempts += u64::from(is_saturated);
     }
@@ -148,7 +148,7 @@ impl TopicState {
                 self.activity_minutes.remove(0);
             }
             self.activity_minutes.reserve_exact(1);
-            self.activity_minutes.push(MinuteActivity::at(now));
+            self.activity_minutes.push(MinuteActivity::empty_at(now));
         }
         let last = self.activity_minutes.len() - 1;
         &mut self.activity_minutes[last]
@@ -177,7 +177,8 @@ impl Dispatcher {
     pub fn in_flight_by_executor(&self, namespace: &str, topic: &str) -> BTreeMap<Arc<str>, u64> {
         let mut holders = BTreeMap::new();
         let Some(topic) = self.topics.find_by_name(&namespace.into(), &topic.into()) else { return holders };
-        let working = self.leases.generations_where(|held| held.is_working() && held.lane.topic() == topic.info.id);
+        let working =
+            self.leases.generations_where(|held| held.is_awaiting_outcome() && held.lane.topic() == topic.info.id);
         for held in working.into_iter().filter_map(|generation| self.leases.get(generation)) {
             *holders.entry(held.executor.clone()).or_default() += 1;
         }
@@ -185,11 +186,11 @@ impl Dispatcher {
     }
 
     /// Counts the run time of an attempt that has just ended. That of an earlier leader's delivery is unknown.
-    pub(super) fn count_attempt(&mut self, now: Now, lane: LaneId, token: Token, started: Uptime) {
+    pub(super) fn record_attempt_run_time(&mut self, now: Now, lane: LaneId, token: FencingToken, started: Uptime) {
         let Some(topic) = self.topics.get_mut(&lane.topic()).filter(|_| token.term == self.term.term) else { return };
-        let is_saturated = topic.lanes.iter().any(|lane| lane.is_saturated && lane.has_backlog());
+        let is_saturated = topic.lanes.iter().any(|lane| lane.were_executors_full && lane.has_backlog());
         let sessions = topic.shards.members().iter().filter_map(|member| self.sessions.get(member.session));
-        let handlers = sessions.filter(|session| !session.is_poll).map(|session| session.handlers).sum();
+        let handlers = sessions.filter(|session| !session.is_poll).map(|session| session.handler_count).sum();
         let outcome_ms = now.time.as_millis();
         let minute = topic.activity_minute_mut(now.time);
         minute.count_attempt(
@@ -197,22 +198,24 @@ impl Dispatcher {
             outcome_ms,
             is_saturated,
         );
-        minute.handlers = minute.handlers.max(handlers);
+        minute.peak_handler_count = minute.peak_handler_count.max(handlers);
     }
 
     /// Counts the outcome of a single command. `topic` is `None` if its trigger had no current lease.
-    pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &Kind, reply: &Reply) {
+    pub(super) fn count_outcome(&mut self, now: Now, topic: Option<TopicId>, command: &CommandKind, reply: &Reply) {
         let Some(delivery) = delivery_ref_of(command) else { return };
-        let topic = topic.or_else(|| self.proposals.take_unleased_topic(Generation::from_number(delivery.generation)));
-        let (Some(topic), Reply::Decided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply) else {
+        let topic = topic
+            .or_else(|| self.proposals.take_topic_of_unleased_outcome(Generation::from_number(delivery.generation)));
+        let (Some(topic), Reply::OutcomeDecided(receipt)) = (topic.and_then(|id| self.topics.get_mut(&id)), reply)
+        else {
             return;
         };
         let error = match command {
-            Kind::Retry(retry) if !retry.snooze => &retry.error,
-            Kind::Fail(fail) => &fail.error,
+            CommandKind::Retry(retry) if !retry.snooze => &retry.error,
+            CommandKind::Fail(fail) => &fail.error,
             _ => {
                 return topic.activity_minute_mut(now.time).completed +=
-                    u64::from(receipt.outcome == Outcome::Completed);
+                    u64::from(receipt.outcome == TriggerStatus::Completed);
             }
         };
         let minute = topic.activity_minute_mut(now.time);
@@ -224,11 +227,11 @@ impl Dispatcher {
     }
 }
 
-pub(super) fn delivery_ref_of(command: &Kind) -> Option<&DeliveryRef> {
+pub(super) fn delivery_ref_of(command: &CommandKind) -> Option<&DeliveryRef> {
     match command {
-        Kind::Complete(complete) => complete.delivery.as_ref(),
-        Kind::Retry(retry) => retry.delivery.as_ref(),
-        Kind::Fail(fail) => fail.delivery.as_ref(),
+        CommandKind::Complete(complete) => complete.delivery.as_ref(),
+        CommandKind::Retry(retry) => retry.delivery.as_ref(),
+        CommandKind::Fail(fail) => fail.delivery.as_ref(),
         _ => None,
     }
 }

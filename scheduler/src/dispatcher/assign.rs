@@ -62,7 +62,7 @@ impl ShardAssignment {
 
     /// Returns the index of the member that gets an attempt, counted from 1. The shard's owner gets the first attempt,
     /// and then the members take turns. So no executor gets two attempts in a row unless it is the only one.
-    pub fn assignee(&self, shard: u16, attempt: u32) -> Option<usize> {
+    pub fn member_for_attempt(&self, shard: u16, attempt: u32) -> Option<usize> {
         let owner = self.owner(shard)?;
         let turn = attempt.saturating_sub(1) as usize % self.members.len();
         let Some(turn) = turn.checked_sub(1) else { return Some(owner) };
@@ -73,7 +73,7 @@ impl ShardAssignment {
     }
 
     /// Notifies the executors whose number of shards has changed.
-    pub fn announce_changes(&mut self, topic: &Arc<str>, actions: &mut Vec<Action>) {
+    pub fn announce_changed_shard_counts(&mut self, topic: &Arc<str>, actions: &mut Vec<Action>) {
         for member in &mut self.members {
             let Member { session, shard_count: owned, .. } = *member;
             if member.announced_count.replace(owned) != Some(owned) {
@@ -186,13 +186,13 @@ mod tests {
         let shards = shared(&["a", "b", "c"]);
         let mut seconds = [0; 3];
         for shard in 0..SHARDS {
-            let assignees = [1, 2, 3, 4].map(|attempt| shards.assignee(shard, attempt).unwrap());
+            let assignees = [1, 2, 3, 4].map(|attempt| shards.member_for_attempt(shard, attempt).unwrap());
             assert_eq!((assignees[0], assignees[0]), (shards.owner(shard).unwrap(), assignees[3]));
             assert_eq!(assignees[0] + assignees[1] + assignees[2], 3, "each has its turn: {assignees:?}");
             seconds[assignees[1]] += 1;
         }
         assert!(seconds.iter().all(|count| (250..450).contains(count)), "{seconds:?}");
-        assert_eq!(shared(&["a"]).assignee(5, 2), Some(0));
+        assert_eq!(shared(&["a"]).member_for_attempt(5, 2), Some(0));
     }
 
     /// Executors keep caches by shard, so the hash must stay the same across releases.

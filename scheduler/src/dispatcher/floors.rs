@@ -16,7 +16,7 @@ use super::lanes::LaneState;
 use super::proposals::{Proposal, Proposals};
 use super::types::RowSource;
 use super::{Dispatcher, Topics};
-use crate::command::{ClearCompleted, Kind, RaiseFloor};
+use crate::command::{ClearCompleted, CommandKind, RaiseFloor};
 use crate::lane::{LaneId, Position, TopicId};
 use crate::reply::Reply;
 use crate::store::StoreError;
@@ -28,14 +28,14 @@ const UNFINISHED_ROWS_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
 const CONSECUTIVE_ROWS_MIN: u32 = 64;
 
-/// `Config::rows_per_removal` is the most rows that one command removes. To remove a row, every replica reads it again,
-/// which slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of
+/// `Config::rows_per_floor_raise` is the most rows that one command removes. To remove a row, every replica reads it
+/// again, which slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of
 /// `rows_per_removal` has ended, or for [`Dispatcher::raise_floors`].
 const POSTPONE_FACTOR: u64 = 8;
 
 /// A proposed removal of rows from a lane.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Removal {
+pub(super) struct RowRemoval {
     /// The start of the range. `None` means that it starts at the floor, which is raised.
     from: Option<Position>,
     /// The first position that stays.
@@ -44,17 +44,17 @@ pub(super) struct Removal {
     has_more: bool,
 }
 
-impl Removal {
-    fn command(&self, lane: LaneId) -> Kind {
+impl RowRemoval {
+    fn command(&self, lane: LaneId) -> CommandKind {
         let lane = lane.number();
         let due = self.to.due.as_millis();
         let generation = self.to.generation.number();
         match self.from {
-            None => Kind::RaiseFloor(RaiseFloor { lane, due, generation }),
+            None => CommandKind::RaiseFloor(RaiseFloor { lane, due, generation }),
             Some(from) => {
                 let from_due = from.due.as_millis();
                 let from_generation = from.generation.number();
-                Kind::ClearCompleted(ClearCompleted {
+                CommandKind::ClearCompleted(ClearCompleted {
                     lane,
                     from_due,
                     from_generation,
@@ -70,9 +70,9 @@ impl Removal {
 impl LaneState {
     /// Returns how many rows must end before a removal starts by itself. Removal of the rows after a slow attempt is
     /// never postponed, because one `ClearCompleted` covers too few rows to catch up later.
-    fn removal_threshold(&self, floor_rows: u64, watermark: Timestamp) -> u64 {
-        let can_raise_floor = self.ended_before(watermark) > self.marks.floor;
-        if can_raise_floor { floor_rows.saturating_mul(POSTPONE_FACTOR) } else { floor_rows }
+    fn removal_threshold(&self, rows_per_removal: u64, watermark: Timestamp) -> u64 {
+        let can_raise_floor = self.end_of_ended_prefix(watermark) > self.marks.floor;
+        if can_raise_floor { rows_per_removal.saturating_mul(POSTPONE_FACTOR) } else { rows_per_removal }
     }
 
     /// Returns the next range to remove, of at most `rows_max` rows.
@@ -82,26 +82,26 @@ impl LaneState {
         supports_clear_completed: bool,
         rows_max: usize,
         source: &dyn RowSource,
-    ) -> Result<Option<Removal>, StoreError> {
+    ) -> Result<Option<RowRemoval>, StoreError> {
         let floor = self.marks.floor;
-        let ended = self.ended_before(watermark);
+        let ended = self.end_of_ended_prefix(watermark);
         if ended > floor {
             let (to, _, has_more) = count_first_rows(source, self.id, floor, ended, rows_max)?;
-            return Ok(Some(Removal { from: None, to, has_more }));
+            return Ok(Some(RowRemoval { from: None, to, has_more }));
         }
         if !supports_clear_completed || !self.id.class().is_first_attempt() {
             return Ok(None);
         }
         let from = self.cleared_to.max(floor);
         let unfinished_limit = self.leased_positions.range(from..).nth(UNFINISHED_ROWS_MAX).copied();
-        let dispatched_until = self.first_waiting().map_or(self.cursor, |waiting| waiting.min(self.cursor));
+        let dispatched_until = self.first_waiting().map_or(self.read_cursor, |waiting| waiting.min(self.read_cursor));
         let to = unfinished_limit.map_or(dispatched_until, |unfinished_limit| unfinished_limit.min(dispatched_until));
         if to <= from {
             return Ok(None);
         }
         let (to, rows, has_more) = count_first_rows(source, self.id, from, to, rows_max)?;
         if rows >= rows_max / 4 {
-            return Ok(Some(Removal { from: Some(from), to, has_more }));
+            return Ok(Some(RowRemoval { from: Some(from), to, has_more }));
         }
         if unfinished_limit.is_some() {
             // Too few ended rows lie between the slow attempts, so continue after them.
@@ -120,7 +120,7 @@ fn count_first_rows(
     to: Position,
     rows_max: usize,
 ) -> Result<(Position, usize, bool), StoreError> {
-    match source.count(lane, from, to, rows_max)? {
+    match source.last_position_and_count(lane, from, to, rows_max)? {
         Some((last, rows)) if rows >= rows_max && last.next() < to => Ok((last.next(), rows, true)),
         found => Ok((to, found.map_or(0, |(_, rows)| rows), false)),
     }
@@ -161,7 +161,7 @@ impl FloorRaiser {
         &mut self,
         watermark: Timestamp,
         feature_level: u32,
-        floor_rows: u64,
+        rows_per_removal: u64,
         topics: &mut Topics,
         proposals: &mut Proposals,
         source: &dyn RowSource,
@@ -177,24 +177,24 @@ impl FloorRaiser {
             let Some(lane) = topics.lane_mut(id) else {
                 continue;
             };
-            if lane.is_removing
+            if lane.is_row_removal_in_flight
                 || !raise_all
-                    && (lane.ended_since_floor_check < floor_rows
-                        || lane.ended_since_floor_check < lane.removal_threshold(floor_rows, watermark))
+                    && (lane.ended_since_floor_check < rows_per_removal
+                        || lane.ended_since_floor_check < lane.removal_threshold(rows_per_removal, watermark))
             {
                 continue;
             }
             let removal = lane.next_removal(
                 watermark,
                 supports_clear_completed,
-                floor_rows.max(1).try_into().unwrap_or(usize::MAX),
+                rows_per_removal.max(1).try_into().unwrap_or(usize::MAX),
                 source,
             )?;
             lane.ended_since_floor_check = 0;
-            lane.is_removing = removal.is_some();
+            lane.is_row_removal_in_flight = removal.is_some();
             self.lanes_with_ended_rows.remove(&id);
             if let Some(removal) = removal {
-                proposals.propose(removal.command(id), Proposal::Removal { lane: id, removal });
+                proposals.propose(removal.command(id), Proposal::EndedRowsRemoval { lane: id, removal });
             }
         }
         Ok(())
@@ -203,15 +203,15 @@ impl FloorRaiser {
     pub fn finish_removal(
         &mut self,
         lane_id: LaneId,
-        removal: Removal,
+        removal: RowRemoval,
         reply: &Reply,
-        floor_rows: u64,
+        rows_per_removal: u64,
         topics: &mut Topics,
     ) {
         let Some(lane) = topics.lane_mut(lane_id) else {
             return;
         };
-        lane.is_removing = false;
+        lane.is_row_removal_in_flight = false;
         if *reply != Reply::Done {
             return;
         }
@@ -221,7 +221,8 @@ impl FloorRaiser {
         }
         if removal.has_more {
             // Continue at the next poll.
-            lane.ended_since_floor_check = lane.ended_since_floor_check.max(floor_rows.saturating_mul(POSTPONE_FACTOR));
+            lane.ended_since_floor_check =
+                lane.ended_since_floor_check.max(rows_per_removal.saturating_mul(POSTPONE_FACTOR));
             self.lanes_with_ended_rows.insert(lane_id);
         }
     }

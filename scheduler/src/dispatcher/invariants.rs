@@ -31,7 +31,7 @@ impl Dispatcher {
             let session = self.sessions.get(*session).expect("a delivery to a closed session");
             assert!(session.in_flight <= session.in_flight_max, "deliveries beyond the limit of {session:?}");
             for delivery in deliveries {
-                let lease = self.leases.at(delivery.lane, delivery.row.position);
+                let lease = self.leases.get_by_position(delivery.lane, delivery.row.position);
                 assert_eq!(lease.map(|lease| lease.token), Some(delivery.token), "the lease of {delivery:?}");
             }
         }
@@ -48,10 +48,10 @@ impl Dispatcher {
             for lane in &topic.lanes {
                 held_rows += lane.leased_positions.len();
                 for &position in &lane.leased_positions {
-                    let Some(lease) = self.leases.at(lane.id, position) else {
+                    let Some(lease) = self.leases.get_by_position(lane.id, position) else {
                         panic!("{position:?} is held in {:?} without a lease", lane.id)
                     };
-                    if lease.is_working() {
+                    if lease.is_awaiting_outcome() {
                         holders.push(lease.session);
                         working_count += 1;
                         first_attempts += u32::from(!lane.id.class().is_retry());
@@ -81,7 +81,10 @@ impl Dispatcher {
             let mut previous = None;
             for row in lane.ready_rows(member) {
                 assert!(previous < Some(row.position), "{row:?} is queued after {previous:?}");
-                assert!(self.leases.at(lane.id, row.position).is_none(), "{row:?} is both ready and leased");
+                assert!(
+                    self.leases.get_by_position(lane.id, row.position).is_none(),
+                    "{row:?} is both ready and leased"
+                );
                 let is_at_owner = topic.shards.owner(row.shard) == Some(member);
                 assert!(is_at_owner || lane.id.class().is_retry(), "{row:?} is not queued for the owner of its shard");
                 previous = Some(row.position);
@@ -97,11 +100,11 @@ impl Dispatcher {
     /// Returns whether rows of the topic may wait although an executor has credit.
     fn may_hold_back(&self, now: Uptime, topic: &TopicState) -> bool {
         let is_limited =
-            topic.partition_rate_milli().is_some() || topic.usable_concurrency_slots(&self.sessions) == Some(0);
-        let is_log_slow = self.proposals.undecided_outcomes() >= self.config.undecided_max;
+            topic.partition_rate_limit_milli().is_some() || topic.usable_concurrency_slots(&self.sessions) == Some(0);
+        let is_log_slow = self.proposals.undecided_outcomes() >= self.config.undecided_outcomes_max;
         let polls_again = self.delivery.next_wake(self.grace_end).is_some_and(|at| at <= now);
         // Shards that moved during this poll are served by the next one.
-        let has_moved_shards = self.unannounced_topics.contains(&topic.info.id);
+        let has_moved_shards = self.topics_with_unannounced_shards.contains(&topic.info.id);
         now < self.grace_end
             || topic.info.settings.paused
             || is_limited
@@ -114,7 +117,8 @@ impl Dispatcher {
     fn check_no_executor_starves(&self, topic: &TopicState) {
         for (index, member) in topic.shards.members().iter().enumerate() {
             for lane in &topic.lanes {
-                let has_work = lane.first_ready_row(index).is_some() || (lane.may_have_unread && lane.ready_count == 0);
+                let has_work =
+                    lane.first_ready_row(index).is_some() || (lane.may_have_unread_rows && lane.ready_count == 0);
                 assert!(
                     !has_work || self.sessions.free_credit(member.session) == 0,
                     "{member:?} starves in {:?}",
@@ -130,16 +134,18 @@ impl Dispatcher {
         let mut outcomes = 0;
         for lane in self.topics.values().flat_map(|topic| &topic.lanes) {
             ready_bytes += lane.ready_bytes;
-            outcomes += lane.successes.len();
+            outcomes += lane.successes_awaiting_run.len();
         }
         for proposal in self.proposals.iter() {
             outcomes += match proposal {
                 Proposal::Run { successes, .. } => successes.len(),
                 Proposal::Single { .. } => 1,
-                Proposal::Release { .. } | Proposal::Share { .. } | Proposal::Removal { .. } => 0,
+                Proposal::ReleasedMarkMove { .. }
+                | Proposal::ShareChange { .. }
+                | Proposal::EndedRowsRemoval { .. } => 0,
             };
         }
-        assert_eq!(self.ready_bytes, ready_bytes, "bytes of ready rows");
+        assert_eq!(self.total_ready_bytes, ready_bytes, "bytes of ready rows");
         assert_eq!(self.proposals.undecided_outcomes(), outcomes, "undecided outcomes");
     }
 }
@@ -147,7 +153,9 @@ impl Dispatcher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dispatcher::{Config, Hello, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic};
+    use crate::dispatcher::{
+        Config, FiredRow, Hello, RowLocation, RowSource, ScanProgress, SessionId, TermStart, Topic,
+    };
     use crate::lane::{Class, Generation, LaneId, Position, TopicId};
     use crate::reply::FiringEntry;
     use crate::store::StoreError;
@@ -157,16 +165,16 @@ mod tests {
     struct ThreeRows;
 
     impl RowSource for ThreeRows {
-        fn rows(
+        fn read_unended_rows(
             &self,
             lane: LaneId,
             _: Position,
             _: Position,
             _: usize,
             _: usize,
-            rows: &mut Vec<Row>,
+            rows: &mut Vec<FiredRow>,
         ) -> Result<ScanProgress, StoreError> {
-            rows.extend((1..=3).filter(|_| lane.class() == Class::High).map(|number| Row {
+            rows.extend((1..=3).filter(|_| lane.class() == Class::High).map(|number| FiredRow {
                 position: Position { due: Timestamp::MIN, generation: Generation::from_number(number) },
                 id: "id".into(),
                 shard: 0,
@@ -174,17 +182,17 @@ mod tests {
                 max_attempts: 0,
                 expired_leases: 0,
                 snoozes: 0,
-                fired: FiringEntry { time: Timestamp::MIN, index: 1 },
+                firing_entry: FiringEntry { time: Timestamp::MIN, index: 1 },
                 skip_when_later: Delay::ZERO,
                 delay_by_links: Delay::ZERO,
                 has_links: false,
                 has_concurrency_key: false,
                 value: "value".into(),
             }));
-            Ok(ScanProgress { last: rows.last().map(|row| row.position), has_more: false })
+            Ok(ScanProgress { last_scanned_position: rows.last().map(|row| row.position), has_more: false })
         }
 
-        fn count(
+        fn last_position_and_count(
             &self,
             _: LaneId,
             _: Position,
@@ -194,7 +202,7 @@ mod tests {
             Ok(None)
         }
 
-        fn locate(&self, _: &str, _: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
+        fn locate_fired(&self, _: &str, _: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
             Ok(Vec::new())
         }
     }
@@ -202,14 +210,19 @@ mod tests {
     /// Delivers one row, damages the dispatcher, and checks it.
     fn check_after(damage: impl FnOnce(&mut Dispatcher, SessionId)) {
         let now = Now::default();
-        let term = Term { epoch: 1, term: 1, first_index: 1, watermark: Timestamp::MIN };
+        let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut dispatcher = Dispatcher::new(Config { grace: Delay::ZERO, ..Config::default() }, term, now);
         dispatcher.set_topic(
             now,
             Topic { id: TopicId(0), namespace: "".into(), name: "t".into(), settings: Default::default() },
         );
-        let hello =
-            Hello { topics: vec!["t".into()], in_flight_max: 2, credit: 1, bytes_max: usize::MAX, ..Hello::default() };
+        let hello = Hello {
+            topics: vec!["t".into()],
+            in_flight_max: 2,
+            reduced_initial_credit: 1,
+            bytes_max: usize::MAX,
+            ..Hello::default()
+        };
         let session = dispatcher.open_session(now, hello, &ThreeRows).unwrap().session;
         let mut actions = Vec::new();
         let has_more = dispatcher.poll(now, &ThreeRows, &mut actions).unwrap();
@@ -250,6 +263,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "bytes of ready rows")]
     fn uncounted_memory_is_detected() {
-        check_after(|dispatcher, _| dispatcher.ready_bytes = 0);
+        check_after(|dispatcher, _| dispatcher.total_ready_bytes = 0);
     }
 }

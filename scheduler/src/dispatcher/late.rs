@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::leases::Lease;
-use super::types::{Row, Topic, WaitCause};
+use super::types::{FiredRow, Topic, WaitCause};
 use super::{Dispatcher, Topics};
-use crate::command::{Complete, Kind};
+use crate::command::{CommandKind, Complete};
 use crate::lane::{Generation, LaneId};
 use crate::reply::{self, Receipt};
 use crate::time::{Delay, Now, Timestamp};
@@ -70,7 +70,7 @@ pub struct LateTrigger {
     pub id: Arc<str>,
     pub due: Timestamp,
     /// When it was dispatched, or dead-lettered for lateness. If it was dispatched on time, when it was completed.
-    pub late_until: Timestamp,
+    pub lateness_ended_at: Timestamp,
     pub cause: LateCause,
     /// One or two words that refine the cause.
     pub detail: &'static str,
@@ -200,11 +200,11 @@ struct FailureHistory {
 }
 
 impl LatenessRecorder {
-    pub fn new(config: &super::Config, term: super::Term, began: Timestamp) -> Self {
+    pub fn new(config: &super::Config, term: super::TermStart, began: Timestamp) -> Self {
         LatenessRecorder {
             late_bound: config.late_bound,
             excluded_namespace: config.lateness_excluded_namespace.clone(),
-            leaderless_period: (term.watermark, began),
+            leaderless_period: (term.watermark_at_start, began),
             first_index: term.first_index,
             slow_commits: VecDeque::new(),
             failures: BTreeMap::new(),
@@ -231,15 +231,15 @@ impl LatenessRecorder {
     pub fn record_late_delivery(
         &mut self,
         topic: &Arc<Topic>,
-        row: &Row,
+        row: &FiredRow,
         delivered: Timestamp,
         firing_wait: Option<WaitCause>,
         delivery_wait: Option<WaitCause>,
     ) -> LateCause {
-        let search = self.slow_commits.binary_search_by_key(&row.fired.index, |&(index, _)| index);
+        let search = self.slow_commits.binary_search_by_key(&row.firing_entry.index, |&(index, _)| index);
         let fired = match search {
-            Ok(index) if row.fired.index >= self.first_index => self.slow_commits[index].1,
-            _ => row.fired.time,
+            Ok(index) if row.firing_entry.index >= self.first_index => self.slow_commits[index].1,
+            _ => row.firing_entry.time,
         };
         let due = row.position.due;
         let timeline = FirstDelivery {
@@ -255,7 +255,7 @@ impl LatenessRecorder {
             topic: topic.clone(),
             id: row.id.clone(),
             due,
-            late_until: delivered,
+            lateness_ended_at: delivered,
             cause,
             detail,
         });
@@ -272,17 +272,23 @@ impl LatenessRecorder {
         detail: &'static str,
     ) {
         let (cause, detail) = cause_of_late_completion(due, until, self.leaderless_period, detail);
-        self.record(LateTrigger { topic: topic.clone(), id, due, late_until: until, cause, detail });
+        self.record(LateTrigger { topic: topic.clone(), id, due, lateness_ended_at: until, cause, detail });
     }
 
     /// Updates the lateness records from the outcome of an attempt.
-    pub fn record_outcome(&mut self, topics: &Topics, attempt_info: AttemptInfo, command: &Kind, receipt: &Receipt) {
+    pub fn record_outcome(
+        &mut self,
+        topics: &Topics,
+        attempt_info: AttemptInfo,
+        command: &CommandKind,
+        receipt: &Receipt,
+    ) {
         let generation = receipt.generation;
         match (receipt.outcome, command) {
-            (reply::Outcome::Completed, Kind::Complete(Complete { delivery: Some(report), .. })) => {
+            (reply::TriggerStatus::Completed, CommandKind::Complete(Complete { delivery: Some(report), .. })) => {
                 self.record_single_completion(topics, attempt_info, &report.id, receipt);
             }
-            (reply::Outcome::Retrying, Kind::Retry(retry)) => {
+            (reply::TriggerStatus::Retrying, CommandKind::Retry(retry)) => {
                 self.record_failed_attempt(generation, attempt_info.first_was_late, retry.lease_expired);
             }
             // The trigger has ended without a completion.
@@ -483,7 +489,7 @@ mod tests {
 
     #[test]
     fn lateness_records_are_bounded() {
-        let term = super::super::Term { epoch: 1, term: 1, first_index: 1, watermark: at(0) };
+        let term = super::super::TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: at(0) };
         let mut lateness = LatenessRecorder::new(&super::super::Config::default(), term, at(0));
         let settings = crate::command::TopicSettings::default();
         let id = crate::lane::TopicId(0);

@@ -29,7 +29,7 @@
 //! - Within a lane, the rows of a shard are first dispatched in order of position.
 //! - Every row that has fired and not ended is dispatched once its topic is not paused and an executor has credit for
 //!   it. If necessary, this is not the executor that owns its shard.
-//! - Memory is bounded by credit, the look-ahead and `undecided_max`.
+//! - Memory is bounded by credit, the look-ahead and `undecided_outcomes_max`.
 //!
 //! Only in-memory state is lost when a term ends. The next leader reads the rows that have not ended. During a grace
 //! period, executors list their work in their hello messages, and the leader adopts those leases.
@@ -69,9 +69,9 @@ pub use late::{
 pub use readiness::Readiness;
 pub use status::{LaneStatus, SessionStatus, SessionlessWork, Status};
 pub use types::{
-    Action, Config, Decision, Delivery, ExtendResult, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
-    OutcomeVerdict, ProposalTicket, RetryHints, Row, RowLocation, RowSource, ScanProgress, SessionId, Term, Topic,
-    WaitCause, Welcome, WorkProgress, WorkResult,
+    Action, Config, Delivery, ExecutorLeaseRef, ExtendResult, FiredRow, Hello, Marks, OutcomeResult, OutcomeSender,
+    OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowLocation, RowSource, ScanProgress,
+    SessionId, TermStart, Topic, WaitCause, Welcome, WorkProgress, WorkResult,
 };
 pub use withdraw::Withdrawal;
 
@@ -80,12 +80,12 @@ use crate::record::LeaseDurationHistory;
 use crate::reply::Effect;
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
-use deliver::{DeliveryState, NamespaceTurns};
+use deliver::{DeliveryState, NamespaceRoundRobin};
 use floors::FloorRaiser;
 use lanes::LaneState;
 use leases::{Lease, Leases};
 use proposals::Proposals;
-use rate_limits::{RateLimiter, TokenBucket, even_rate_milli};
+use rate_limits::{RateLimiter, TokenBucket, even_rate_share_milli};
 use sessions::Sessions;
 use shares::{LimitShare, ShareTracker};
 use topics::Topics;
@@ -97,13 +97,13 @@ const LEASE_DEFAULT: Delay = Delay::from_secs(30);
 #[derive(Debug)]
 pub struct Dispatcher {
     config: Config,
-    term: Term,
+    term: TermStart,
     grace_end: Uptime,
     /// The end of [`Config::concurrency_key_grace`], until it has passed.
     concurrency_key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: Topics,
-    namespace_turns: Vec<NamespaceTurns>,
+    round_robin_by_namespace: Vec<NamespaceRoundRobin>,
     delivery: DeliveryState,
     sessions: Sessions,
     leases: Leases,
@@ -112,21 +112,21 @@ pub struct Dispatcher {
     shares: ShareTracker,
     floors: FloorRaiser,
     /// Topics whose executors must be notified of their number of shards.
-    unannounced_topics: BTreeSet<TopicId>,
+    topics_with_unannounced_shards: BTreeSet<TopicId>,
     /// Lanes with successes to be merged.
     lanes_with_successes: BTreeSet<LaneId>,
     /// The feature level in force, which determines what may be proposed.
     feature_level: u32,
     /// The size of the ready rows of all lanes.
-    ready_bytes: usize,
+    total_ready_bytes: usize,
     lateness: late::LatenessRecorder,
 }
 
 #[derive(Debug)]
 struct TopicState {
     info: Arc<Topic>,
-    lease_history: LeaseDurationHistory,
-    /// Index into `namespace_turns`.
+    lease_duration_history: LeaseDurationHistory,
+    /// Index into `round_robin_by_namespace`.
     namespace_index: usize,
     shards: assign::ShardAssignment,
     /// In the order of [`Class::DELIVERABLE`].
@@ -176,7 +176,7 @@ impl TopicState {
     }
 
     /// Counts a delivery as in flight.
-    fn count_started(&mut self, held: &Lease) {
+    fn add_to_in_flight(&mut self, held: &Lease) {
         self.in_flight += 1;
         if !held.lane.class().is_retry() {
             *self.in_flight_by_shard.entry(held.shard).or_default() += 1;
@@ -184,7 +184,7 @@ impl TopicState {
     }
 
     /// Stops counting a delivery as in flight.
-    fn count_stopped(&mut self, held: &Lease) {
+    fn remove_from_in_flight(&mut self, held: &Lease) {
         self.in_flight -= 1;
         if !held.lane.class().is_retry()
             && let Entry::Occupied(mut count) = self.in_flight_by_shard.entry(held.shard)
@@ -197,7 +197,7 @@ impl TopicState {
     }
 
     /// Records why a lane still has waiting rows, or clears the cause if it has none.
-    fn record_wait(&mut self, lane_index: usize, cause: WaitCause) {
+    fn update_wait_cause(&mut self, lane_index: usize, cause: WaitCause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
         // If missing or busy executors have caused the backlog, they stay its cause while other topics are served.
@@ -205,7 +205,7 @@ impl TopicState {
             (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
         });
-        lane.is_saturated = cause == WaitCause::NoCredit && lane.ready_count > 0;
+        lane.were_executors_full = cause == WaitCause::NoCredit && lane.ready_count > 0;
         let waits_to_fire = paused || lane.marks.released.is_some() && lane.may_have_unreleased;
         if lane.delivery_wait_cause.is_none() && !waits_to_fire {
             lane.firing_wait_cause = None;
@@ -216,16 +216,16 @@ impl TopicState {
 impl Dispatcher {
     /// Creates the dispatcher for a term that begins `now`. It delivers nothing until it has topics, lanes and
     /// sessions.
-    pub fn new(config: Config, term: Term, now: Now) -> Self {
+    pub fn new(config: Config, term: TermStart, now: Now) -> Self {
         Dispatcher {
             grace_end: now.uptime.after(config.grace),
             concurrency_key_grace_end: Some(now.uptime.after(config.concurrency_key_grace)),
             lateness: late::LatenessRecorder::new(&config, term, now.time),
             config,
-            watermark: term.watermark,
+            watermark: term.watermark_at_start,
             term,
             topics: Topics::default(),
-            namespace_turns: Vec::new(),
+            round_robin_by_namespace: Vec::new(),
             delivery: DeliveryState::default(),
             sessions: Sessions::default(),
             leases: Leases::default(),
@@ -233,10 +233,10 @@ impl Dispatcher {
             rate_limiter: RateLimiter::default(),
             shares: ShareTracker::default(),
             floors: FloorRaiser::default(),
-            unannounced_topics: BTreeSet::new(),
+            topics_with_unannounced_shards: BTreeSet::new(),
             lanes_with_successes: BTreeSet::new(),
             feature_level: 0,
-            ready_bytes: 0,
+            total_ready_bytes: 0,
         }
     }
 
@@ -257,7 +257,7 @@ impl Dispatcher {
             if existing.info.settings.paused && !settings.paused {
                 existing.resumed_at = now.time;
                 // Keep the partitions from all delivering at the same instant after the resume.
-                if let Some(rate) = even_rate_milli(&settings).filter(|_| existing.rate_share().is_none()) {
+                if let Some(rate) = even_rate_share_milli(&settings).filter(|_| existing.rate_share().is_none()) {
                     existing.delivery_bucket.stagger(now.uptime, rate, self.config.partition);
                 }
             }
@@ -279,8 +279,8 @@ impl Dispatcher {
         let namespace_index = match self.topics.first_in_namespace(&topic.namespace) {
             Some(existing) => existing.namespace_index,
             None => {
-                self.namespace_turns.push(NamespaceTurns::default());
-                self.namespace_turns.len() - 1
+                self.round_robin_by_namespace.push(NamespaceRoundRobin::default());
+                self.round_robin_by_namespace.len() - 1
             }
         };
         for session in self.sessions.values_mut() {
@@ -296,7 +296,7 @@ impl Dispatcher {
         };
         let state = TopicState {
             info: Arc::new(topic),
-            lease_history: LeaseDurationHistory::default(),
+            lease_duration_history: LeaseDurationHistory::default(),
             namespace_index,
             shards: assign::ShardAssignment::default(),
             lanes: Class::DELIVERABLE.map(lane),
@@ -318,9 +318,9 @@ impl Dispatcher {
 
     /// Sets the longer lease durations that a topic had before, which executors may still use. Call it after each
     /// [`Self::set_topic`].
-    pub fn set_lease_history(&mut self, id: TopicId, history: LeaseDurationHistory) {
+    pub fn set_former_lease_durations(&mut self, id: TopicId, history: LeaseDurationHistory) {
         if let Some(topic) = self.topics.get_mut(&id) {
-            topic.lease_history = history;
+            topic.lease_duration_history = history;
         }
     }
 
@@ -329,14 +329,14 @@ impl Dispatcher {
         let Some(topic) = self.topics.remove(id) else {
             return;
         };
-        self.namespace_turns[topic.namespace_index].topics.retain(|other| *other != id);
+        self.round_robin_by_namespace[topic.namespace_index].topics.retain(|other| *other != id);
         for session in self.sessions.values_mut() {
             session.topics.retain(|other| *other != id);
         }
-        self.ready_bytes -= topic.lanes.iter().map(|lane| lane.ready_bytes).sum::<usize>();
+        self.total_ready_bytes -= topic.lanes.iter().map(|lane| lane.ready_bytes).sum::<usize>();
         self.lanes_with_successes.retain(|lane| lane.topic() != id);
         self.floors.forget_topic(id);
-        self.unannounced_topics.remove(&id);
+        self.topics_with_unannounced_shards.remove(&id);
         self.shares.forget_topic(id);
     }
 
@@ -360,7 +360,7 @@ impl Dispatcher {
     }
 
     /// Processes the effects of an entry. Call it after [`Self::advance_watermark`] to the entry's time, and before
-    /// [`Self::handle_decision`] for its commands.
+    /// [`Self::handle_proposal_result`] for its commands.
     ///
     /// The caller must translate [`Effect::LaneChanged`] into [`Self::set_topic`] and [`Self::set_lane_marks`]. The
     /// positions of a run need not be listed as ended.
@@ -374,20 +374,22 @@ impl Dispatcher {
                     }
                 }
                 Effect::Ended { lane: id, position } => {
-                    self.proposals.record_row_removal(id, position.generation);
-                    if self.leases.at(id, position).is_some() {
+                    self.proposals.record_topic_of_unleased_outcome(id, position.generation);
+                    if self.leases.get_by_position(id, position).is_some() {
                         self.remove_lease(now, position.generation);
                     }
                     if let Some(lane) = self.topics.lane_mut(id) {
-                        self.ready_bytes -= lane.remove_ready(position);
+                        self.total_ready_bytes -= lane.remove_ready(position);
                         lane.record_end(position);
-                        lane.waiting_count = None;
+                        lane.cached_due_row_count = None;
                     }
                     self.floors.record_ended_rows(id);
                 }
                 Effect::Aborted { lane, position } => self.queue_lease_revocation(lane, position),
                 // This row was removed before it fired.
-                Effect::Removed { lane, position } => self.proposals.record_row_removal(lane, position.generation),
+                Effect::Removed { lane, position } => {
+                    self.proposals.record_topic_of_unleased_outcome(lane, position.generation)
+                }
                 Effect::Inserted { .. }
                 | Effect::LaneChanged { .. }
                 | Effect::NamespaceChanged(_)
@@ -403,15 +405,15 @@ impl Dispatcher {
     /// cannot be read, the actions appended so far are still valid, and no row is lost.
     pub fn poll(&mut self, now: Now, source: &dyn RowSource, actions: &mut Vec<Action>) -> Result<bool, StoreError> {
         self.expire_leases(now);
-        for id in std::mem::take(&mut self.unannounced_topics) {
+        for id in std::mem::take(&mut self.topics_with_unannounced_shards) {
             if let Some(topic) = self.topics.get_mut(&id) {
-                topic.shards.announce_changes(&topic.info.name, actions);
+                topic.shards.announce_changed_shard_counts(&topic.info.name, actions);
             }
         }
         let has_more = self.update_limits(now.uptime, source).and_then(|()| self.deliver(now, source, actions));
         self.sessions.flush_deliveries(actions);
         self.propose_runs(now.uptime);
-        self.proposals.repeat_failed(now.uptime, &self.topics);
+        self.proposals.retry_due_proposals(now.uptime, &self.topics);
         let Dispatcher { topics, sessions, leases, proposals, shares, floors, .. } = self;
         let shares_result = shares.propose_changes(
             now.uptime,
@@ -426,20 +428,27 @@ impl Dispatcher {
         let floors_result = floors.propose_removals(
             self.watermark,
             self.feature_level,
-            self.config.rows_per_removal,
+            self.config.rows_per_floor_raise,
             topics,
             proposals,
             source,
         );
-        proposals.flush(actions);
-        sessions.flush_verdicts(actions);
+        proposals.drain_actions_into(actions);
+        sessions.flush_outcome_results(actions);
         floors_result.and(shares_result).and(has_more)
     }
 
     fn update_limits(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
         let topics = &mut self.topics;
         self.shares.update_unknown_leases(now, &self.config, &self.term, topics, source)?;
-        self.rate_limiter.propose_releases(now, self.watermark, topics, &self.sessions, &mut self.proposals, source)
+        self.rate_limiter.propose_released_mark_advances(
+            now,
+            self.watermark,
+            topics,
+            &self.sessions,
+            &mut self.proposals,
+            source,
+        )
     }
 
     /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create

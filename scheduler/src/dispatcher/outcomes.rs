@@ -10,10 +10,12 @@ use super::Dispatcher;
 use super::lanes::{DeliveryEffect, LaneState};
 use super::leases::{Lease, LeasePhase};
 use super::proposals::{PendingSuccess, Proposal};
-use super::types::{Decision, Origin, Outcome, OutcomeVerdict, ProposalTicket, RetryHints, RowSource, WorkResult};
+use super::types::{
+    OutcomeSender, OutcomeVerdict, ProposalResult, ProposalTicket, ReportedOutcome, RetryHints, RowSource, WorkResult,
+};
 use super::withdraw::Withdrawal;
 use crate::command::run_codec::{self, Success};
-use crate::command::{Complete, DeliveryRef, Fail, Kind, Retry, Token};
+use crate::command::{CommandKind, Complete, DeliveryRef, Fail, FencingToken, Retry};
 use crate::lane::{Generation, LaneId};
 use crate::reply::{self, Receipt, Refusal, Reply};
 use crate::store::StoreError;
@@ -32,7 +34,13 @@ impl Dispatcher {
     /// Processes the outcomes that an executor reports. Each gets one verdict in [`super::Action::Results`] once it is
     /// durable. A release, by which the executor returns a delivery without a result, is answered at once. So is an
     /// outcome other than success for a superseded delivery.
-    pub fn report_outcomes(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcomes: Vec<Outcome>) {
+    pub fn report_outcomes(
+        &mut self,
+        now: Now,
+        from: OutcomeSender,
+        executor: &Arc<str>,
+        outcomes: Vec<ReportedOutcome>,
+    ) {
         for outcome in outcomes {
             self.report_one(now, from, executor, outcome);
         }
@@ -47,14 +55,15 @@ impl Dispatcher {
     /// [`report_outcomes`](Self::report_outcomes).
     pub fn may_defer_commit(
         &self,
-        from: Origin,
-        outcomes: &[Outcome],
+        from: OutcomeSender,
+        outcomes: &[ReportedOutcome],
         source: &dyn RowSource,
     ) -> Result<bool, StoreError> {
-        let [Outcome { lease, result: WorkResult::Success { .. }, .. }] = outcomes else { return Ok(false) };
+        let [ReportedOutcome { lease, result: WorkResult::Success { .. }, .. }] = outcomes else { return Ok(false) };
         let Some(held) = self.leases.find_in_flight(lease, &self.topics) else { return Ok(false) };
         let Some(topic) = self.topics.get(&held.lane.topic()) else { return Ok(false) };
-        let is_executor_full = matches!(from, Origin::Session(session) if self.sessions.free_credit(session) == 0);
+        let is_executor_full =
+            matches!(from, OutcomeSender::Session(session) if self.sessions.free_credit(session) == 0);
         let has_backlog = topic.lanes.iter().any(LaneState::has_backlog);
         let has_concurrency_limit = topic.free_concurrency_slots().is_some();
         if self.has_undecided_outcomes() || is_executor_full || has_backlog || has_concurrency_limit {
@@ -62,18 +71,18 @@ impl Dispatcher {
         }
         // The row is read again, because a dependent may have been linked to it since the delivery.
         let mut rows = Vec::new();
-        source.rows(held.lane, held.position, held.position, 1, usize::MAX, &mut rows)?;
+        source.read_unended_rows(held.lane, held.position, held.position, 1, usize::MAX, &mut rows)?;
         // A last attempt occupies its handler until its report is answered.
         Ok(rows.first().is_some_and(|row| !row.has_links && !row.is_last_attempt(&topic.info)))
     }
 
-    fn report_one(&mut self, now: Now, from: Origin, executor: &Arc<str>, outcome: Outcome) {
-        let Outcome { sequence, lease, result } = outcome;
+    fn report_one(&mut self, now: Now, from: OutcomeSender, executor: &Arc<str>, outcome: ReportedOutcome) {
+        let ReportedOutcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
             let is_current = self.leases.find_in_flight(&lease, &self.topics).is_some();
             if is_current {
-                let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::InDoubt };
+                let effect = if no_effect { DeliveryEffect::NoEffect } else { DeliveryEffect::PossibleEffect };
                 self.take_back_for_redelivery(now, generation, effect);
             }
             let verdict = if is_current { OutcomeVerdict::Accepted } else { OutcomeVerdict::Superseded };
@@ -94,7 +103,7 @@ impl Dispatcher {
         // have done it. So dispatch it again, and let that handler check.
         if matches!(result, WorkResult::EndedWithoutEffect { .. }) && lease.token.term + 1 < self.term.term {
             if self.leases.find_in_flight(&lease, &self.topics).is_some() {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
             }
             return self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
         }
@@ -105,12 +114,14 @@ impl Dispatcher {
                 self.sessions.queue_verdict(from, sequence, OutcomeVerdict::Superseded, None);
                 return;
             }
-            if lease.token == known_lease.token && known_lease.is_working() {
+            if lease.token == known_lease.token && known_lease.is_awaiting_outcome() {
                 attempt = known_lease.attempt;
                 leased_generation = Some(generation);
                 let Lease { lane, started_at: started, .. } = *known_lease;
                 let is_plain_success = match &result {
-                    WorkResult::Success { business, output } => business.is_empty() && output.is_empty(),
+                    WorkResult::Success { business_command: business, output } => {
+                        business.is_empty() && output.is_empty()
+                    }
                     _ => false,
                 };
                 let is_first_attempt = known_lease.attempt == 1 && !known_lease.lane.class().is_retry();
@@ -119,22 +130,29 @@ impl Dispatcher {
                     && known_lease.token.term == self.term.term
                     && known_lease.token.epoch == self.term.epoch
                 {
-                    let Lease { position, fired, is_late, .. } = *known_lease;
+                    let Lease { position, firing_entry: fired, is_late, .. } = *known_lease;
                     let id = known_lease.id.clone();
                     let success =
                         Success { position, executor: executor.clone(), token_counter: known_lease.token.counter };
                     self.mark_outcome_known(now, generation);
-                    self.count_attempt(now, lane, lease.token, started);
-                    self.proposals.count_new_outcome();
+                    self.record_attempt_run_time(now, lane, lease.token, started);
+                    self.proposals.count_undecided_outcome();
                     self.lanes_with_successes.insert(lane);
                     if let Some(lane) = self.topics.lane_mut(lane) {
-                        lane.successes.push(PendingSuccess { success, fired, id, is_late, reply_to: from, sequence });
+                        lane.successes_awaiting_run.push(PendingSuccess {
+                            success,
+                            firing_entry: fired,
+                            id,
+                            is_late,
+                            reply_to: from,
+                            sequence,
+                        });
                     }
                     return;
                 }
                 self.mark_outcome_known(now, generation);
                 if !matches!(result, WorkResult::Snooze { .. }) {
-                    self.count_attempt(now, lane, lease.token, started);
+                    self.record_attempt_run_time(now, lane, lease.token, started);
                 }
             }
         }
@@ -147,7 +165,7 @@ impl Dispatcher {
             executor: executor.to_string(),
         });
         let command = command_for(result, delivery, leased_generation.is_some());
-        self.proposals.propose_single(
+        self.proposals.propose_unmerged_outcome(
             command,
             leased_generation.and_then(|generation| self.leases.get(generation)),
             Some((from, sequence)),
@@ -155,20 +173,20 @@ impl Dispatcher {
     }
 
     /// Processes the result of a proposal. Call it after passing the effects of its entry. Unknown tickets are ignored.
-    pub fn handle_decision(&mut self, now: Now, ticket: ProposalTicket, decision: Decision) {
+    pub fn handle_proposal_result(&mut self, now: Now, ticket: ProposalTicket, decision: ProposalResult) {
         let Some(proposal) = self.proposals.remove(ticket) else {
             return;
         };
         let (index, time, reply) = match decision {
-            Decision::Applied { index, time, reply } => (index, time, reply),
-            Decision::ProposeAgain => return self.retry_later(now, proposal),
+            ProposalResult::Applied { index, time, reply } => (index, time, reply),
+            ProposalResult::ProposeAgain => return self.retry_later(now, proposal),
         };
         match proposal {
             Proposal::Run { lane, successes } => self.finish_run(now, lane, successes, index, time, &reply),
             Proposal::Single { command, lease: held, attempt_info, reply_to: to } => {
                 self.proposals.count_decided_outcomes(1);
                 self.count_outcome(now, attempt_info.map(|info| info.lane.topic()), &command, &reply);
-                if let (Some(attempt_info), Reply::Decided(receipt)) = (attempt_info, &reply) {
+                if let (Some(attempt_info), Reply::OutcomeDecided(receipt)) = (attempt_info, &reply) {
                     self.lateness.record_outcome(&self.topics, attempt_info, &command, receipt);
                 }
                 self.settle_lease(now, held, &command, &reply);
@@ -177,36 +195,44 @@ impl Dispatcher {
                     self.sessions.queue_verdict(to, sequence, verdict, receipt);
                 }
             }
-            Proposal::Release { lane, count, .. } => {
+            Proposal::ReleasedMarkMove { lane, count, .. } => {
                 if let Some(topic) = self.topics.get_mut(&lane.topic()) {
                     topic.finish_release(lane, count, &reply);
                 }
             }
-            Proposal::Share { topic } => {
+            Proposal::ShareChange { topic } => {
                 if let Some(topic) = self.topics.get_mut(&topic) {
                     topic.finish_share_change(now.uptime);
                 }
             }
-            Proposal::Removal { lane, removal } => {
-                self.floors.finish_removal(lane, removal, &reply, self.config.rows_per_removal, &mut self.topics);
+            Proposal::EndedRowsRemoval { lane, removal } => {
+                self.floors.finish_removal(lane, removal, &reply, self.config.rows_per_floor_raise, &mut self.topics);
             }
         }
     }
 
     /// Ends or resumes the lease of a command that the log has decided.
-    fn settle_lease(&mut self, now: Now, held: Option<(Generation, Token)>, command: &Kind, reply: &Reply) {
-        // `Decided` answers Complete, Retry, Fail and Abort. `Ended` answers the commands that cancel, drop or skip.
-        let has_ended = matches!(reply, Reply::Decided(_) | Reply::Ended(_));
+    fn settle_lease(
+        &mut self,
+        now: Now,
+        held: Option<(Generation, FencingToken)>,
+        command: &CommandKind,
+        reply: &Reply,
+    ) {
+        // `OutcomeDecided` answers Complete, Retry, Fail and Abort. `Ended` answers the commands that cancel, drop or
+        // skip.
+        let has_ended = matches!(reply, Reply::OutcomeDecided(_) | Reply::Ended(_));
         // If the business command of a success was rejected, nothing changed, and the executor decides what to
         // do next.
         let is_rejected = matches!(reply, Reply::Refused(refusal) if *refusal != Refusal::NotFound);
         // A withdrawal completes work that no executor has received. If it is rejected, no executor can continue, so
         // the work goes back into the lane.
         let keeps_working =
-            is_rejected && matches!(*command, Kind::Complete(_)) && !Withdrawal::is_withdrawal_command(command);
+            is_rejected && matches!(*command, CommandKind::Complete(_)) && !Withdrawal::is_withdrawal_command(command);
         // A command whose result was lost is proposed again. By then the row may be held for its next attempt,
         // so compare the tokens.
-        let awaits_this_decision = |held: &Lease, token| held.phase == LeasePhase::Deciding && held.token == token;
+        let awaits_this_decision =
+            |held: &Lease, token| held.phase == LeasePhase::AwaitingLogDecision && held.token == token;
         if let Some((generation, token)) = held
             && self.leases.get(generation).is_some_and(|held| awaits_this_decision(held, token))
         {
@@ -215,7 +241,7 @@ impl Dispatcher {
             } else if has_ended {
                 self.remove_lease(now, generation);
             } else {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
             }
         }
     }
@@ -256,7 +282,7 @@ impl Dispatcher {
         }
         let epoch = self.term.epoch;
         let term = self.term.term;
-        for PendingSuccess { success, fired, reply_to: to, sequence, .. } in successes {
+        for PendingSuccess { success, firing_entry: fired, reply_to: to, sequence, .. } in successes {
             let Success { position, executor, token_counter: counter } = success;
             if rejected.binary_search(&position).is_ok() {
                 self.sessions.queue_verdict(to, sequence, OutcomeVerdict::AlreadyDecided, None);
@@ -267,11 +293,11 @@ impl Dispatcher {
                 generation: position.generation,
                 due: position.due,
                 fired: Some(fired),
-                outcome: reply::Outcome::Completed,
+                outcome: reply::TriggerStatus::Completed,
                 decided_at: time,
                 executor: executor.to_string(),
                 attempt: 1,
-                token: Some(Token { epoch, term, counter }),
+                token: Some(FencingToken { epoch, term, counter }),
             };
             self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Accepted, Some(receipt));
         }
@@ -288,8 +314,8 @@ impl Dispatcher {
             _ => Refusal::Invalid { field: "run", expected: "an answer to a run" },
         };
         for PendingSuccess { success, reply_to: to, sequence, .. } in successes {
-            if self.leases.at(lane_id, success.position).is_some() {
-                self.take_back_for_redelivery(now, success.position.generation, DeliveryEffect::InDoubt);
+            if self.leases.get_by_position(lane_id, success.position).is_some() {
+                self.take_back_for_redelivery(now, success.position.generation, DeliveryEffect::PossibleEffect);
             }
             self.sessions.queue_verdict(to, sequence, OutcomeVerdict::Refused(refusal.clone()), None);
         }
@@ -303,19 +329,19 @@ impl Dispatcher {
                 self.lanes_with_successes.insert(id);
                 if let Some(lane) = self.topics.lane_mut(id) {
                     lane.runs_in_flight -= 1;
-                    lane.next_run_at = after;
-                    lane.successes.extend(successes);
+                    lane.retry_run_proposal_at = after;
+                    lane.successes_awaiting_run.extend(successes);
                 }
             }
-            Proposal::Removal { lane, .. } => {
+            Proposal::EndedRowsRemoval { lane, .. } => {
                 if let Some(lane) = self.topics.lane_mut(lane) {
-                    lane.is_removing = false;
+                    lane.is_row_removal_in_flight = false;
                 }
             }
             // The move of a rate-limited lane's released mark may have been applied anyway. Repeat the same one, so
             // that its rate tokens are taken only once.
-            proposal @ (Proposal::Single { .. } | Proposal::Release { .. } | Proposal::Share { .. }) => {
-                self.proposals.repeat_at(after, proposal);
+            proposal @ (Proposal::Single { .. } | Proposal::ReleasedMarkMove { .. } | Proposal::ShareChange { .. }) => {
+                self.proposals.schedule_retry_at(after, proposal);
             }
         }
     }
@@ -325,17 +351,17 @@ impl Dispatcher {
         let max = self.config.run_rows_max.max(1);
         for id in std::mem::take(&mut self.lanes_with_successes) {
             while let Some(lane) = self.topics.lane_mut(id) {
-                let count = count_fitting(&lane.successes, max);
-                let may_propose = lane.runs_in_flight == 0 || count == max || count < lane.successes.len();
-                if lane.successes.is_empty() {
+                let count = count_fitting(&lane.successes_awaiting_run, max);
+                let may_propose = lane.runs_in_flight == 0 || count == max || count < lane.successes_awaiting_run.len();
+                if lane.successes_awaiting_run.is_empty() {
                     break;
                 }
-                if !may_propose || now < lane.next_run_at {
+                if !may_propose || now < lane.retry_run_proposal_at {
                     self.lanes_with_successes.insert(id);
                     break;
                 }
-                let rest = lane.successes.split_off(count);
-                let mut successes = std::mem::replace(&mut lane.successes, rest);
+                let rest = lane.successes_awaiting_run.split_off(count);
+                let mut successes = std::mem::replace(&mut lane.successes_awaiting_run, rest);
                 lane.runs_in_flight += 1;
                 successes.sort_unstable_by_key(|pending| pending.success.position);
                 let sorted = successes.iter().map(|pending| &pending.success);
@@ -343,7 +369,7 @@ impl Dispatcher {
                 if self.feature_level >= LEVEL_0_3 {
                     run.ids = run_codec::encode_ids(successes.iter().map(|pending| &*pending.id));
                 }
-                self.proposals.propose(Kind::CompleteRun(run), Proposal::Run { lane: id, successes });
+                self.proposals.propose(CommandKind::CompleteRun(run), Proposal::Run { lane: id, successes });
             }
         }
     }
@@ -351,8 +377,8 @@ impl Dispatcher {
     /// Returns when to repeat the next failed proposal.
     pub(super) fn next_proposal_retry(&self) -> Option<Uptime> {
         let runs = self.lanes_with_successes.iter().filter_map(|&id| self.topics.lane(id));
-        let runs = runs.filter(|lane| lane.runs_in_flight == 0).map(|lane| lane.next_run_at);
-        runs.chain(self.proposals.next_repeat()).min()
+        let runs = runs.filter(|lane| lane.runs_in_flight == 0).map(|lane| lane.retry_run_proposal_at);
+        runs.chain(self.proposals.next_retry_at()).min()
     }
 }
 
@@ -366,15 +392,15 @@ fn count_fitting(successes: &[PendingSuccess], rows_max: usize) -> usize {
     successes.iter().take(rows_max).take_while(fits).count()
 }
 
-fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_holder: bool) -> Kind {
+fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_holder: bool) -> CommandKind {
     // Only the executor with the current lease can know that no other executor has done the work.
     let verified_hints = |hints: RetryHints| RetryHints { no_effect: hints.no_effect && is_from_lease_holder, ..hints };
     match result {
-        WorkResult::Success { business, output } => {
-            Kind::Complete(Complete { delivery, business_command: business, output })
+        WorkResult::Success { business_command: business, output } => {
+            CommandKind::Complete(Complete { delivery, business_command: business, output })
         }
-        WorkResult::EndedWithoutEffect { business } => {
-            Kind::Complete(Complete { delivery, business_command: business, output: Bytes::new() })
+        WorkResult::EndedWithoutEffect { business_command: business } => {
+            CommandKind::Complete(Complete { delivery, business_command: business, output: Bytes::new() })
         }
         WorkResult::Retry { error, after, hints } => {
             retry_command(delivery, error, after, false, verified_hints(hints))
@@ -383,15 +409,21 @@ fn command_for(result: WorkResult, delivery: Option<DeliveryRef>, is_from_lease_
             retry_command(delivery, reason, after, true, verified_hints(hints))
         }
         WorkResult::Release { .. } => unreachable!("a release needs no command"),
-        WorkResult::Fail { error } => Kind::Fail(Fail { delivery, error: truncate_error(error) }),
+        WorkResult::Fail { error } => CommandKind::Fail(Fail { delivery, error: truncate_error(error) }),
     }
 }
 
-fn retry_command(delivery: Option<DeliveryRef>, error: String, after: Delay, snooze: bool, hints: RetryHints) -> Kind {
+fn retry_command(
+    delivery: Option<DeliveryRef>,
+    error: String,
+    after: Delay,
+    snooze: bool,
+    hints: RetryHints,
+) -> CommandKind {
     let error = truncate_error(error);
     let retry_after_ms = after.as_millis();
     let RetryHints { only_lengthens_backoff: at_least, needs_no_delay: at_once, no_effect } = hints;
-    Kind::Retry(Retry {
+    CommandKind::Retry(Retry {
         delivery,
         error,
         retry_after_ms,
@@ -405,19 +437,19 @@ fn retry_command(delivery: Option<DeliveryRef>, error: String, after: Delay, sno
 
 fn verdict_of_reply(reply: Reply) -> (OutcomeVerdict, Option<Receipt>) {
     match reply {
-        Reply::Decided(receipt) => (OutcomeVerdict::Accepted, Some(receipt)),
+        Reply::OutcomeDecided(receipt) => (OutcomeVerdict::Accepted, Some(receipt)),
         Reply::AlreadyDecided(receipt) => (OutcomeVerdict::AlreadyDecided, Some(receipt)),
         Reply::Superseded => (OutcomeVerdict::Superseded, None),
         Reply::Refused(Refusal::NotFound) => (OutcomeVerdict::NotFound, None),
         Reply::Refused(refusal) => (OutcomeVerdict::Refused(refusal), None),
-        // These reply to other commands. A success with a business command is answered with `Decided`.
+        // These reply to other commands. A success with a business command is answered with `OutcomeDecided`.
         Reply::Scheduled { .. }
-        | Reply::Existed { .. }
+        | Reply::KeptOrReplaced { .. }
         | Reply::Transacted { .. }
         | Reply::Moved(_)
         | Reply::Ended(_)
         | Reply::RunDecided { .. }
-        | Reply::Closed(_)
+        | Reply::ChildrenClosed(_)
         | Reply::Done
         | Reply::Business(_) => {
             let expected = "an answer to an outcome";

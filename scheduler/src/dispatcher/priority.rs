@@ -13,14 +13,14 @@ pub(super) fn lane_index_of(class: Class) -> Option<usize> {
 pub(super) const LANES_BY_PRIORITY: [&[usize]; 3] = [&[0, 4], &[1, 3], &[2, 5]];
 
 /// The indexes of the retry lanes that have a lower priority below them, by priority.
-pub(super) const YIELDING_LANES: [usize; 2] = [LANES_BY_PRIORITY[0][1], LANES_BY_PRIORITY[1][1]];
+pub(super) const HIGH_AND_NORMAL_RETRY_LANES: [usize; 2] = [LANES_BY_PRIORITY[0][1], LANES_BY_PRIORITY[1][1]];
 
-/// For each of the [`YIELDING_LANES`], in that order, the deliveries that it owes to lower priorities.
-pub(super) type RetryDebts = [RetryDebt; YIELDING_LANES.len()];
+/// For each of the [`HIGH_AND_NORMAL_RETRY_LANES`], in that order, the deliveries that it owes to lower priorities.
+pub(super) type RetryDebts = [RetryDebt; HIGH_AND_NORMAL_RETRY_LANES.len()];
 
 /// Returns the debt of the lane with this index, if it can have one.
 pub(super) fn retry_debt_of(debts: &mut RetryDebts, index: usize) -> Option<&mut RetryDebt> {
-    YIELDING_LANES.into_iter().zip(debts).find_map(|(yielding, debt)| (yielding == index).then_some(debt))
+    HIGH_AND_NORMAL_RETRY_LANES.into_iter().zip(debts).find_map(|(yielding, debt)| (yielding == index).then_some(debt))
 }
 
 /// The number of retries for which one delivery of a lower priority goes first.

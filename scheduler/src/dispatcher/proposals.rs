@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use super::Topics;
 use super::activity::delivery_ref_of;
-use super::floors::Removal;
+use super::floors::RowRemoval;
 use super::late::AttemptInfo;
 use super::leases::Lease;
-use super::types::{Action, HeldLease, Origin, ProposalTicket, SessionId};
+use super::types::{Action, ExecutorLeaseRef, OutcomeSender, ProposalTicket, SessionId};
 use crate::command::run_codec::Success;
-use crate::command::{Kind, Release, Token};
+use crate::command::{CommandKind, FencingToken, Release};
 use crate::lane::{Generation, LaneId, Position, TopicId};
 use crate::reply::FiringEntry;
 use crate::time::Uptime;
@@ -19,12 +19,12 @@ use crate::time::Uptime;
 #[derive(Debug)]
 pub(super) struct PendingSuccess {
     pub success: Success,
-    pub fired: FiringEntry,
+    pub firing_entry: FiringEntry,
     /// The trigger's id. It is kept here because the lease is gone when the run is decided.
     pub id: Arc<str>,
     /// Whether it was already counted as late at dispatch.
     pub is_late: bool,
-    pub reply_to: Origin,
+    pub reply_to: OutcomeSender,
     /// The number that the executor gave the outcome. The result echoes it.
     pub sequence: u64,
 }
@@ -36,17 +36,17 @@ pub(super) enum Proposal {
     Run { lane: LaneId, successes: Vec<PendingSuccess> },
     /// One outcome. `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
     Single {
-        command: Box<Kind>,
-        lease: Option<(Generation, Token)>,
+        command: Box<CommandKind>,
+        lease: Option<(Generation, FencingToken)>,
         attempt_info: Option<AttemptInfo>,
-        reply_to: Option<(Origin, u64)>,
+        reply_to: Option<(OutcomeSender, u64)>,
     },
     /// A move of a rate-limited lane's released mark to `to`, which lets `count` rows fire.
-    Release { lane: LaneId, to: Position, count: u64 },
+    ReleasedMarkMove { lane: LaneId, to: Position, count: u64 },
     /// A change of this partition's share of a topic's limits.
-    Share { topic: TopicId },
+    ShareChange { topic: TopicId },
     /// A removal of ended rows.
-    Removal { lane: LaneId, removal: Removal },
+    EndedRowsRemoval { lane: LaneId, removal: RowRemoval },
 }
 
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ pub(super) struct Proposals {
 }
 
 impl Proposals {
-    pub fn propose(&mut self, command: Kind, proposal: Proposal) {
+    pub fn propose(&mut self, command: CommandKind, proposal: Proposal) {
         self.last_ticket += 1;
         let ticket = ProposalTicket(self.last_ticket);
         self.in_flight.insert(ticket, proposal);
@@ -72,8 +72,13 @@ impl Proposals {
 
     /// Proposes an outcome that is not merged with others. `reply_to` is the caller that waits for the decision, with
     /// the outcome's sequence number.
-    pub fn propose_single(&mut self, command: Kind, lease: Option<&Lease>, reply_to: Option<(Origin, u64)>) {
-        self.count_new_outcome();
+    pub fn propose_unmerged_outcome(
+        &mut self,
+        command: CommandKind,
+        lease: Option<&Lease>,
+        reply_to: Option<(OutcomeSender, u64)>,
+    ) {
+        self.count_undecided_outcome();
         let attempt_info = lease.map(AttemptInfo::of);
         let generation_and_token = lease.map(|lease| (lease.position.generation, lease.token));
         if lease.is_none()
@@ -88,28 +93,28 @@ impl Proposals {
         );
     }
 
-    pub fn record_row_removal(&mut self, lane: LaneId, generation: Generation) {
+    pub fn record_topic_of_unleased_outcome(&mut self, lane: LaneId, generation: Generation) {
         if let Some(topic) = self.unleased_outcomes.get_mut(&generation) {
             *topic = Some(lane.topic());
         }
     }
 
     /// Forgets an outcome that was proposed without a lease, and returns its topic if that is known.
-    pub fn take_unleased_topic(&mut self, generation: Generation) -> Option<TopicId> {
+    pub fn take_topic_of_unleased_outcome(&mut self, generation: Generation) -> Option<TopicId> {
         self.unleased_outcomes.remove(&generation)?
     }
 
     /// Proposes to let a lane fire up to a position. The command is idempotent.
     pub fn propose_release(&mut self, lane: LaneId, to: Position, count: u64) {
         let command = Release { lane: lane.number(), due: to.due.as_millis(), generation: to.generation.number() };
-        self.propose(Kind::Release(command), Proposal::Release { lane, to, count });
+        self.propose(CommandKind::Release(command), Proposal::ReleasedMarkMove { lane, to, count });
     }
 
-    pub fn queue_revocation(&mut self, session: SessionId, lease: HeldLease) {
+    pub fn queue_revocation(&mut self, session: SessionId, lease: ExecutorLeaseRef) {
         self.actions.push(Action::Revoke { session, lease });
     }
 
-    pub fn flush(&mut self, actions: &mut Vec<Action>) {
+    pub fn drain_actions_into(&mut self, actions: &mut Vec<Action>) {
         actions.append(&mut self.actions);
     }
 
@@ -118,19 +123,19 @@ impl Proposals {
     }
 
     /// Keeps a failed proposal until `at`, which must not be earlier than in the previous call.
-    pub fn repeat_at(&mut self, at: Uptime, proposal: Proposal) {
+    pub fn schedule_retry_at(&mut self, at: Uptime, proposal: Proposal) {
         self.failed.push_back((at, proposal));
     }
 
-    pub fn next_repeat(&self) -> Option<Uptime> {
+    pub fn next_retry_at(&self) -> Option<Uptime> {
         Some(self.failed.front()?.0)
     }
 
-    pub fn repeat_failed(&mut self, now: Uptime, topics: &Topics) {
-        while let Some(proposal) = self.pop_due_repeat(now) {
+    pub fn retry_due_proposals(&mut self, now: Uptime, topics: &Topics) {
+        while let Some(proposal) = self.pop_due_retry(now) {
             match proposal {
-                Proposal::Release { lane, to, count } => self.propose_release(lane, to, count),
-                Proposal::Share { topic } => {
+                Proposal::ReleasedMarkMove { lane, to, count } => self.propose_release(lane, to, count),
+                Proposal::ShareChange { topic } => {
                     if let Some(topic) = topics.get(&topic) {
                         topic.propose_share(self);
                     }
@@ -140,13 +145,13 @@ impl Proposals {
                     self.propose(command, proposal);
                 }
                 // These are rebuilt, not retried.
-                Proposal::Run { .. } | Proposal::Removal { .. } => {}
+                Proposal::Run { .. } | Proposal::EndedRowsRemoval { .. } => {}
             }
         }
     }
 
-    fn pop_due_repeat(&mut self, now: Uptime) -> Option<Proposal> {
-        self.next_repeat().filter(|&at| at <= now)?;
+    fn pop_due_retry(&mut self, now: Uptime) -> Option<Proposal> {
+        self.next_retry_at().filter(|&at| at <= now)?;
         Some(self.failed.pop_front()?.1)
     }
 
@@ -155,7 +160,7 @@ impl Proposals {
         self.undecided_outcomes
     }
 
-    pub fn count_new_outcome(&mut self) {
+    pub fn count_undecided_outcome(&mut self) {
         self.undecided_outcomes += 1;
     }
 

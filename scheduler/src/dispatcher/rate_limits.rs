@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use super::lanes::LaneState;
-use super::priority::{LANES_BY_PRIORITY, YIELDING_LANES, retry_debt_of};
+use super::priority::{HIGH_AND_NORMAL_RETRY_LANES, LANES_BY_PRIORITY, retry_debt_of};
 use super::proposals::Proposals;
 use super::types::{RowSource, Topic, WaitCause};
 use super::{Sessions, TopicState, Topics};
@@ -42,7 +42,7 @@ impl TokenBucket {
     /// Leaves at most a part of one trigger in the bucket, so that partitions do not all deliver at one moment.
     /// Reversing the bits spreads any number of partitions evenly over the period.
     pub fn stagger(&mut self, now: Uptime, rate: u64, partition: u32) {
-        self.fill(now, rate);
+        self.refill_and_count_tokens(now, rate);
         self.level =
             self.level.min(LEVEL_PER_TRIGGER - ((u64::from(partition.reverse_bits()) * LEVEL_PER_TRIGGER) >> 32));
     }
@@ -53,7 +53,7 @@ impl TokenBucket {
     }
 
     /// Fills the bucket up to `now`, and returns how many triggers it holds.
-    pub fn fill(&mut self, now: Uptime, rate: u64) -> u64 {
+    pub fn refill_and_count_tokens(&mut self, now: Uptime, rate: u64) -> u64 {
         let gained = rate.saturating_mul(now.since(self.filled_at).as_millis());
         self.filled_at = self.filled_at.max(now);
         let full = Self::capacity(rate).saturating_mul(LEVEL_PER_TRIGGER);
@@ -69,29 +69,29 @@ impl TokenBucket {
         self.level = self.level.saturating_sub(triggers.saturating_mul(LEVEL_PER_TRIGGER));
     }
 
-    pub fn empty(&mut self) {
+    pub fn discard_all_tokens(&mut self) {
         self.level = 0;
     }
 
-    /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `fill`.
+    /// Returns unused tokens to the bucket. The level may exceed the capacity until the next `refill_and_count_tokens`.
     pub fn put_back(&mut self, triggers: u64) {
         self.level = self.level.saturating_add(triggers.saturating_mul(LEVEL_PER_TRIGGER));
     }
 
     /// Returns when the bucket will hold one trigger.
-    pub fn ready_at(&self, rate: u64) -> Uptime {
-        self.time_when_holding(1, rate)
+    pub fn next_token_at(&self, rate: u64) -> Uptime {
+        self.time_when_tokens_available(1, rate)
     }
 
     /// Returns when the bucket will hold this many triggers.
-    pub fn time_when_holding(&self, triggers: u64, rate: u64) -> Uptime {
+    pub fn time_when_tokens_available(&self, triggers: u64, rate: u64) -> Uptime {
         let missing = triggers.saturating_mul(LEVEL_PER_TRIGGER).saturating_sub(self.level);
         self.filled_at.after(Delay::from_millis(missing.div_ceil(rate.max(1))))
     }
 }
 
 /// Returns the even share of the topic's rate limit, if it has one and is not paused.
-pub(super) fn even_rate_milli(settings: &TopicSettings) -> Option<u64> {
+pub(super) fn even_rate_share_milli(settings: &TopicSettings) -> Option<u64> {
     (!settings.paused && settings.rate_milli_per_second > 0).then_some(settings.rate_milli_per_second)
 }
 
@@ -99,7 +99,8 @@ impl LaneState {
     /// Returns where the next release starts, or `None` if there is nothing to release or a release is in flight.
     fn next_release_start(&self, watermark: Timestamp) -> Option<Position> {
         let released = self.marks.released?;
-        let needs_release = self.may_have_unreleased && !self.is_releasing && released < Position::end_of(watermark);
+        let needs_release =
+            self.may_have_unreleased && !self.is_release_in_flight && released < Position::last_possible_at(watermark);
         needs_release.then(|| released.next().max(self.marks.floor))
     }
 
@@ -109,10 +110,10 @@ impl LaneState {
     /// The number is derived from the lane's current state. So it is correct in any order of reads, releases and
     /// changes of settings.
     fn released_undelivered(&self, has_idle_member: bool) -> Option<u64> {
-        let unread = match (self.marks.released, self.released_unread) {
-            (Some(released), _) if released < self.cursor => 0,
+        let unread = match (self.marks.released, self.cached_released_unread_count) {
+            (Some(released), _) if released < self.read_cursor => 0,
             // The cached count is valid while the cursor and the released mark have not moved.
-            (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.cursor, released) => count,
+            (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.read_cursor, released) => count,
             (Some(_), _) => return None,
             (None, _) => 0,
         };
@@ -127,9 +128,9 @@ impl LaneState {
         source: &dyn RowSource,
     ) -> Result<u64, StoreError> {
         if let (None, Some(released)) = (self.released_undelivered(has_idle_member), self.marks.released) {
-            let counted = source.count(self.id, self.cursor, released, to_usize(count_max))?;
+            let counted = source.last_position_and_count(self.id, self.read_cursor, released, to_usize(count_max))?;
             let count = counted.map_or(0, |(_, count)| count as u64);
-            self.released_unread = Some((self.cursor, released, count));
+            self.cached_released_unread_count = Some((self.read_cursor, released, count));
         }
         Ok(self.released_undelivered(has_idle_member).unwrap_or(0))
     }
@@ -138,8 +139,8 @@ impl LaneState {
 impl TopicState {
     /// Returns this partition's rate, if the topic has a rate limit and is not paused. It is 0 if the partition's share
     /// is empty.
-    pub(super) fn partition_rate_milli(&self) -> Option<u64> {
-        let even_rate = even_rate_milli(&self.info.settings)?;
+    pub(super) fn partition_rate_limit_milli(&self) -> Option<u64> {
+        let even_rate = even_rate_share_milli(&self.info.settings)?;
         Some(self.rate_share().and(self.limit_share.as_ref()).map_or(even_rate, |limit_share| limit_share.rate_milli))
     }
 
@@ -150,7 +151,7 @@ impl TopicState {
             self.firing_bucket.put_back(count);
         }
         if let Some(lane) = self.lane_mut(id) {
-            lane.is_releasing = injected_bugs::is_enabled(Bug::ForgetsRelease);
+            lane.is_release_in_flight = injected_bugs::is_enabled(Bug::ForgetsRelease);
         }
     }
 
@@ -173,7 +174,7 @@ pub(super) struct RateLimiter {
 
 impl RateLimiter {
     pub fn set_topic(&mut self, topic: &Topic) {
-        if even_rate_milli(&topic.settings).is_some() {
+        if even_rate_share_milli(&topic.settings).is_some() {
             self.topic_ids.insert(topic.id);
         } else {
             self.topic_ids.remove(&topic.id);
@@ -182,7 +183,7 @@ impl RateLimiter {
 
     /// Proposes releases for rate-limited topics. Firing stays at most one full bucket ahead of delivery, so that
     /// triggers that no executor can take yet can still be cancelled.
-    pub fn propose_releases(
+    pub fn propose_released_mark_advances(
         &self,
         now: Uptime,
         watermark: Timestamp,
@@ -195,18 +196,19 @@ impl RateLimiter {
             let Some(topic) = topics.get_mut(id) else {
                 continue;
             };
-            let Some(rate) = topic.partition_rate_milli() else {
+            let Some(rate) = topic.partition_rate_limit_milli() else {
                 continue;
             };
             let has_idle_member = topic.has_idle_member(sessions);
             // The share is unusable while it is empty, or while the partition is about to give some of it away.
-            let mut tokens_left = if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.fill(now, rate) };
+            let mut tokens_left =
+                if topic.is_rate_share_unusable() { 0 } else { topic.firing_bucket.refill_and_count_tokens(now, rate) };
             let mut releases = Vec::new();
             // Lanes take from the bucket by priority, first attempts before retries. So that retries cannot starve
             // lower priorities, they build up a *debt* of tokens, which they leave in the bucket in the first pass
             // (`yields`). They take those tokens in a second pass if they are unused.
             let by_priority = LANES_BY_PRIORITY.into_iter().flatten().map(|&index| (index, true));
-            for (index, yields) in by_priority.chain(YIELDING_LANES.map(|index| (index, false))) {
+            for (index, yields) in by_priority.chain(HIGH_AND_NORMAL_RETRY_LANES.map(|index| (index, false))) {
                 let lane = &mut topic.lanes[index];
                 let Some(from) = lane.next_release_start(watermark) else {
                     continue;
@@ -227,12 +229,12 @@ impl RateLimiter {
                     lane.firing_wait_cause = Some(WaitCause::RateLimit);
                     continue;
                 }
-                let to = Position::end_of(watermark);
-                match source.count(lane.id, from, to, to_usize(count_max))? {
+                let to = Position::last_possible_at(watermark);
+                match source.last_position_and_count(lane.id, from, to, to_usize(count_max))? {
                     Some((to, count)) if count > 0 => {
                         topic.firing_bucket.take(count as u64);
                         tokens_left -= (count as u64).min(tokens_left);
-                        lane.is_releasing = true;
+                        lane.is_release_in_flight = true;
                         if let Some(debt) = debt {
                             debt.add(count);
                         }
@@ -241,7 +243,7 @@ impl RateLimiter {
                     _ => {
                         lane.may_have_unreleased = false;
                         // Cancelled rows may still be counted.
-                        lane.waiting_count = None;
+                        lane.cached_due_row_count = None;
                         if !lane.has_backlog() {
                             lane.firing_wait_cause = None;
                         }
@@ -259,14 +261,14 @@ impl RateLimiter {
     pub fn next_release_time(&self, watermark: Timestamp, topics: &Topics, sessions: &Sessions) -> Option<Uptime> {
         let topics = self.topic_ids.iter().filter_map(|id| topics.get(id));
         let waiting = topics.filter_map(|topic| {
-            let rate = topic.partition_rate_milli().filter(|_| !topic.is_rate_share_unusable())?;
+            let rate = topic.partition_rate_limit_milli().filter(|_| !topic.is_rate_share_unusable())?;
             let capacity = TokenBucket::capacity(rate);
             let has_idle_member = topic.has_idle_member(sessions);
             let has_room =
                 |lane: &&LaneState| lane.released_undelivered(has_idle_member).is_none_or(|ahead| ahead < capacity);
             let lanes = topic.lanes.iter().filter(has_room);
             lanes.filter_map(|lane| lane.next_release_start(watermark)).next()?;
-            Some(topic.firing_bucket.ready_at(rate))
+            Some(topic.firing_bucket.next_token_at(rate))
         });
         waiting.min()
     }
@@ -280,7 +282,7 @@ fn to_usize(count: u64) -> usize {
 mod tests {
     use super::*;
 
-    /// Fails if `fill` divides before it multiplies. Slow rates would never gain a trigger.
+    /// Fails if `refill_and_count_tokens` divides before it multiplies. Slow rates would never gain a trigger.
     #[test]
     fn a_slow_rate_gains_its_triggers_over_many_small_steps() {
         let rate = 500; // One every two seconds.
@@ -288,7 +290,7 @@ mod tests {
         bucket.take(1);
         let mut taken = 0;
         for ms in 1..=10_000 {
-            let triggers = bucket.fill(Uptime::from_millis(ms), rate);
+            let triggers = bucket.refill_and_count_tokens(Uptime::from_millis(ms), rate);
             bucket.take(triggers);
             taken += triggers;
         }
@@ -299,8 +301,8 @@ mod tests {
     fn ready_at_is_when_the_bucket_holds_a_trigger() {
         let mut bucket = TokenBucket::new(Uptime::from_millis(5));
         bucket.take(1);
-        assert_eq!(bucket.ready_at(3_000), Uptime::from_millis(5 + 334));
-        assert_eq!(bucket.fill(Uptime::from_millis(5 + 333), 3_000), 0);
-        assert_eq!(bucket.fill(Uptime::from_millis(5 + 334), 3_000), 1);
+        assert_eq!(bucket.next_token_at(3_000), Uptime::from_millis(5 + 334));
+        assert_eq!(bucket.refill_and_count_tokens(Uptime::from_millis(5 + 333), 3_000), 0);
+        assert_eq!(bucket.refill_and_count_tokens(Uptime::from_millis(5 + 334), 3_000), 1);
     }
 }

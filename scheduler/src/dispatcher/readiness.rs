@@ -27,7 +27,7 @@ impl Dispatcher {
     ///
     /// A poll that waits for work has no session in the dispatcher. Without this record, its topics would seem to have
     /// no executor.
-    pub fn record_waiting_polls(
+    pub fn record_polls_and_get_readiness(
         &mut self,
         now: Uptime,
         namespace: &Arc<str>,
@@ -38,14 +38,14 @@ impl Dispatcher {
         let mut readiness = Readiness::Empty;
         let mut changes_at = None;
         for name in topics {
-            let Some(topic) = self.topics.named_mut(namespace, name) else { continue };
+            let Some(topic) = self.topics.find_by_name_mut(namespace, name) else { continue };
             if let Some(limit_share) = &mut topic.limit_share {
                 limit_share.has_executor_until = now.after(EXECUTOR_PRESENT_FOR);
             }
             let Some(priority) = topic.waiting_priority() else { continue };
             let (limit, until) = topic.reached_limit(now).unzip();
             if let Some(cause) = limit.or(grace) {
-                (0..topic.lanes.len()).for_each(|index| topic.record_wait(index, cause));
+                (0..topic.lanes.len()).for_each(|index| topic.update_wait_cause(index, cause));
             }
             readiness = readiness.min(limit.map_or(Readiness::Ready(priority as u8), |_| Readiness::Limited));
             changes_at = earlier(changes_at, until.flatten());
@@ -63,7 +63,7 @@ impl Dispatcher {
     /// Removes the topics without work from the request (`hello`) of a poll, so that its session costs nothing in those
     /// topics. Topics with shares stay, because a share records that workers poll. All stay if the request names
     /// earlier polls whose responses were lost, because their work may become available again.
-    pub fn omit_idle_topics(&self, hello: &mut Hello) {
+    pub fn remove_topics_without_work(&self, hello: &mut Hello) {
         hello.topics.retain(|name| {
             let topic = self.topics.find_by_name(&hello.namespace, name);
             !hello.lost_polls.is_empty()
@@ -89,12 +89,13 @@ impl TopicState {
         if self.free_concurrency_slots() == Some(0) {
             return Some((WaitCause::Concurrency, None));
         }
-        let rate = self.partition_rate_milli()?;
+        let rate = self.partition_rate_limit_milli()?;
         // The partition has no share of the rate, or is about to give some of it away.
         if self.is_rate_share_unusable() {
             return Some((WaitCause::RateLimit, None));
         }
         let mut bucket = self.delivery_bucket;
-        (bucket.fill(now, rate) == 0).then(|| (WaitCause::RateLimit, Some(bucket.ready_at(rate))))
+        (bucket.refill_and_count_tokens(now, rate) == 0)
+            .then(|| (WaitCause::RateLimit, Some(bucket.next_token_at(rate))))
     }
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::TopicState;
 use super::deliver::earlier;
-use super::types::Row;
+use super::types::FiredRow;
 use crate::lane::Position;
 use crate::time::{Delay, Uptime};
 
@@ -39,7 +39,13 @@ impl TopicState {
 
     /// Moves rows of these lanes from executors that have long been without credit to idle ones. A shard moves as a
     /// whole, once none of its work is in flight. Retries move individually. Returns whether anything moved.
-    pub(super) fn rebalance(&mut self, lanes: &[usize], free_credits: &[u32], now: Uptime, wait_max: Delay) -> bool {
+    pub(super) fn move_work_to_idle_members(
+        &mut self,
+        lane_indexes: &[usize],
+        free_credits: &[u32],
+        now: Uptime,
+        wait_max: Delay,
+    ) -> bool {
         let mut free_credits = free_credits.to_vec();
         let mut moved = false;
         for from in 0..free_credits.len() {
@@ -47,7 +53,7 @@ impl TopicState {
             if free_credits[from] > 0 || since.is_none_or(|since| since.after(wait_max) > now) {
                 continue;
             }
-            let RowMoves { shards, retries } = self.plan_moves(from, lanes, &mut free_credits);
+            let RowMoves { shards, retries } = self.plan_moves(from, lane_indexes, &mut free_credits);
             moved |= !shards.is_empty() || !retries.is_empty();
             for (&shard, &to) in &shards {
                 self.shards.move_shard(shard, to);
@@ -64,16 +70,16 @@ impl TopicState {
     }
 
     /// Chooses moves that fit the credit of other members, and subtracts them from `free_credits`.
-    fn plan_moves(&self, from: usize, lanes: &[usize], free_credits: &mut [u32]) -> RowMoves {
+    fn plan_moves(&self, from: usize, lane_indexes: &[usize], free_credits: &mut [u32]) -> RowMoves {
         let mut moves = RowMoves::default();
-        for &index in lanes {
+        for &index in lane_indexes {
             let lane = &self.lanes[index];
             for row in lane.ready_rows(from) {
                 if free_credits.iter().all(|&credit| credit == 0) {
                     return moves;
                 }
                 let to = if lane.id.class().is_retry() {
-                    let to = self.other_assignee(row, free_credits);
+                    let to = self.other_member_for_retry(row, free_credits);
                     moves.retries.extend(to.map(|to| (row.position, to)));
                     to
                 } else if let Some(&to) = moves.shards.get(&row.shard) {
@@ -96,9 +102,9 @@ impl TopicState {
 
     /// Returns another member for a retry. Attempts rotate through the members, so this is the next one that has
     /// credit, excluding the one that made the previous attempt.
-    fn other_assignee(&self, row: &Row, free_credits: &[u32]) -> Option<usize> {
-        let mut turns = (0..free_credits.len() as u32 - 1)
-            .filter_map(|turn| self.shards.assignee(row.shard, row.rotation_number() + turn));
-        turns.find(|&to| free_credits[to] > 0)
+    fn other_member_for_retry(&self, row: &FiredRow, free_credits: &[u32]) -> Option<usize> {
+        let mut candidates = (0..free_credits.len() as u32 - 1)
+            .filter_map(|offset| self.shards.member_for_attempt(row.shard, row.executor_rotation_number() + offset));
+        candidates.find(|&to| free_credits[to] > 0)
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::leases::Lease;
-use super::rate_limits::even_rate_milli;
+use super::rate_limits::even_rate_share_milli;
 use super::types::{SessionId, WaitCause, WorkProgress};
 use super::{Dispatcher, TopicState};
 use crate::lane::{LaneId, Position};
@@ -14,7 +14,7 @@ use crate::time::{Now, Timestamp};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// Whether the term is in its grace period, in which executors may hold work that the dispatcher does not know yet.
-    pub in_grace: bool,
+    pub in_failover_grace: bool,
     /// In order of opening.
     pub sessions: Vec<SessionStatus>,
     /// Lanes with rows that are waiting or in flight, in order.
@@ -22,10 +22,11 @@ pub struct Status {
     /// Number of reported outcomes that the log has not decided.
     pub undecided_outcomes: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
-    pub dispatched: usize,
-    /// The part of `dispatched` whose executors have lost their stream. They may reconnect soon, or never.
+    pub dispatched_unfinished: usize,
+    /// The part of `dispatched_unfinished` whose executors have lost their stream. They may reconnect soon, or never.
     pub disconnected_work: SessionlessWork,
-    /// The part of `dispatched` that went to unary polls. The dispatcher cannot see whether it is being worked on.
+    /// The part of `dispatched_unfinished` that went to unary polls. The dispatcher cannot see whether it is being
+    /// worked on.
     pub polled_work: SessionlessWork,
     /// Size of all ready rows: those that were read into memory but not dispatched.
     pub ready_bytes: usize,
@@ -42,7 +43,7 @@ pub struct Status {
 pub struct SessionlessWork {
     pub count: usize,
     /// When the first of these leases expires, assuming that replicated time advances normally.
-    pub first_expiry: Option<Timestamp>,
+    pub first_lease_expiry: Option<Timestamp>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,13 +52,13 @@ pub struct SessionStatus {
     pub executor: Arc<str>,
     pub namespace: Arc<str>,
     /// The subscribed topics that exist.
-    pub topics: Vec<Arc<str>>,
+    pub existing_topics: Vec<Arc<str>>,
     /// All subscribed topics, including those that have had no trigger yet.
-    pub subscribed: Vec<Arc<str>>,
+    pub subscribed_topics: Vec<Arc<str>>,
     pub in_flight: u32,
     pub in_flight_max: u32,
     /// The number of jobs that it can run at once, for each topic in `subscribed_topics`.
-    pub handlers: Vec<u32>,
+    pub handler_count_per_topic: Vec<u32>,
     /// Number of further deliveries that it allows.
     pub credit: u32,
     /// Whether it has asked for no more deliveries.
@@ -76,11 +77,11 @@ pub struct LaneStatus {
     pub namespace: Arc<str>,
     pub topic: Arc<str>,
     /// Number of rows that were read but not dispatched.
-    pub ready: usize,
+    pub ready_rows_in_memory: usize,
     /// Whether there may be more waiting rows that were not read.
-    pub may_have_unread: bool,
+    pub may_have_unread_rows: bool,
     /// Number of rows that were dispatched and have not ended.
-    pub dispatched: usize,
+    pub dispatched_unfinished: usize,
     /// The oldest row that is ready or dispatched. In a retry lane, its time is the retry time.
     pub oldest: Option<Position>,
     /// The oldest ready row.
@@ -93,7 +94,7 @@ pub struct LaneStatus {
 
 impl LaneStatus {
     /// Returns how long the oldest row has been due.
-    pub fn overdue(&self, now: Timestamp) -> Option<crate::time::Delay> {
+    pub fn oldest_overdue_age(&self, now: Timestamp) -> Option<crate::time::Delay> {
         self.oldest.map(|oldest| now.since(oldest.due))
     }
 }
@@ -102,12 +103,12 @@ impl Dispatcher {
     /// Returns whether the row at this position was dispatched and has not ended, whether or not its outcome was
     /// reported.
     pub fn has_lease(&self, lane: LaneId, position: Position) -> bool {
-        self.leases.at(lane, position).is_some()
+        self.leases.get_by_position(lane, position).is_some()
     }
 
     /// Returns the latest progress of the row at this position, if it [has a lease](Self::has_lease).
     pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
-        self.leases.at(lane, position)?.progress.as_deref()
+        self.leases.get_by_position(lane, position)?.progress.as_deref()
     }
 
     /// Returns the status for operators. It costs one pass over all topics and sessions.
@@ -116,11 +117,15 @@ impl Dispatcher {
             session,
             executor: state.executor.clone(),
             namespace: state.namespace.clone(),
-            topics: state.topics.iter().filter_map(|id| Some(self.topics.get(id)?.info.name.clone())).collect(),
-            subscribed: state.topic_names.clone(),
+            existing_topics: state
+                .topics
+                .iter()
+                .filter_map(|id| Some(self.topics.get(id)?.info.name.clone()))
+                .collect(),
+            subscribed_topics: state.topic_names.clone(),
             in_flight: state.in_flight,
             in_flight_max: state.in_flight_max,
-            handlers: vec![state.handlers; state.topic_names.len()],
+            handler_count_per_topic: vec![state.handler_count; state.topic_names.len()],
             credit: state.credit,
             draining: state.draining,
             stalled: state.stalled,
@@ -129,17 +134,17 @@ impl Dispatcher {
         });
         let lanes = self.topics.values().flat_map(|topic| (0..topic.lanes.len()).map(move |index| (topic, index)));
         Status {
-            in_grace: now.uptime < self.grace_end,
+            in_failover_grace: now.uptime < self.grace_end,
             sessions: sessions.collect(),
             lanes: lanes.filter_map(|(topic, index)| topic.lane_status(index)).collect(),
             undecided_outcomes: self.proposals.undecided_outcomes(),
-            dispatched: self.leases.len(),
+            dispatched_unfinished: self.leases.len(),
             disconnected_work: self.sessionless_work(now, false),
             polled_work: self.sessionless_work(now, true),
-            ready_bytes: self.ready_bytes,
+            ready_bytes: self.total_ready_bytes,
             delivered: self.leases.granted_count(),
             poll_deliveries: self.sessions.poll_deliveries(),
-            lost_lease_count: self.leases.lost_count(),
+            lost_lease_count: self.leases.unreported_attempt_count(),
         }
     }
 
@@ -150,13 +155,14 @@ impl Dispatcher {
         if working == self.sessions.iter().map(|(_, session)| session.in_flight).sum::<u32>() {
             return SessionlessWork::default();
         }
-        let is_unattended =
-            |lease: &Lease| lease.is_working() && lease.is_poll == polled && self.sessions.get(lease.session).is_none();
+        let is_unattended = |lease: &Lease| {
+            lease.is_awaiting_outcome() && lease.is_poll == polled && self.sessions.get(lease.session).is_none()
+        };
         let generations = self.leases.generations_where(is_unattended);
         let deadline = generations.iter().filter_map(|generation| Some(self.leases.get(*generation)?.deadline)).min();
         SessionlessWork {
             count: generations.len(),
-            first_expiry: deadline.map(|deadline| now.time.after(deadline.since(now.uptime))),
+            first_lease_expiry: deadline.map(|deadline| now.time.after(deadline.since(now.uptime))),
         }
     }
 }
@@ -167,7 +173,7 @@ impl TopicState {
         let has_unreleased = lane.marks.released.is_some() && lane.may_have_unreleased;
         let firing_wait = match () {
             () if self.info.settings.paused => Some(WaitCause::Paused),
-            () if has_unreleased && even_rate_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
+            () if has_unreleased && even_rate_share_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
             () => None,
         };
         // The members are the executors among which the topic's shards are divided.
@@ -183,10 +189,10 @@ impl TopicState {
             lane: lane.id,
             namespace: self.info.namespace.clone(),
             topic: self.info.name.clone(),
-            ready: lane.ready_count,
+            ready_rows_in_memory: lane.ready_count,
             // A *hot* shard has so many waiting rows that only its first ones have been read.
-            may_have_unread: lane.may_have_unread || !lane.hot_shards.is_empty(),
-            dispatched: lane.leased_positions.len(),
+            may_have_unread_rows: lane.may_have_unread_rows || !lane.hot_shards.is_empty(),
+            dispatched_unfinished: lane.leased_positions.len(),
             oldest: [lane.leased_positions.first().copied(), lane.first_ready()].into_iter().flatten().min(),
             oldest_ready: lane.first_ready(),
             wait_cause: delivery_wait.or(firing_wait),

@@ -36,7 +36,7 @@ impl Topics {
         self.get(self.ids_by_name.get(&(namespace.clone(), name.clone()))?)
     }
 
-    pub fn named_mut(&mut self, namespace: &Arc<str>, name: &Arc<str>) -> Option<&mut TopicState> {
+    pub fn find_by_name_mut(&mut self, namespace: &Arc<str>, name: &Arc<str>) -> Option<&mut TopicState> {
         self.by_id.get_mut(self.ids_by_name.get(&(namespace.clone(), name.clone()))?)
     }
 
@@ -81,9 +81,9 @@ impl Topics {
         let has_no_executor = topic.shards.members().is_empty();
         if let Some(lane) = topic.lane_mut(id) {
             // Due rows may now exist that the dispatcher has not read, or that are after the lane's released mark.
-            lane.may_have_unread = true;
+            lane.may_have_unread_rows = true;
             lane.may_have_unreleased = true;
-            lane.waiting_count = None;
+            lane.cached_due_row_count = None;
             if has_no_executor {
                 lane.delivery_wait_cause = Some(WaitCause::NoExecutor);
             }
@@ -91,10 +91,10 @@ impl Topics {
     }
 
     /// Records on every lane why nothing was delivered.
-    pub fn record_wait_on_all_lanes(&mut self, cause: WaitCause) {
+    pub fn set_all_wait_causes(&mut self, cause: WaitCause) {
         for topic in self.values_mut() {
             for lane_index in 0..topic.lanes.len() {
-                topic.record_wait(lane_index, cause);
+                topic.update_wait_cause(lane_index, cause);
             }
         }
     }

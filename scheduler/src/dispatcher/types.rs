@@ -8,9 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::late::LateCause;
-use crate::command::{Kind, Token, TopicSettings};
+use crate::command::{CommandKind, FencingToken, TopicSettings};
 use crate::lane::{Generation, LaneId, Position, TopicId};
-use crate::record::AttemptProgress;
+use crate::record::AttemptHistory;
 use crate::reply::{FiringEntry, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp};
@@ -32,7 +32,7 @@ pub struct Config {
     pub lookahead_bytes_max: usize,
     /// Maximum size of the ready rows of all lanes. Above it, only a lane without ready rows may read, and only a few
     /// rows. Default 64 MiB.
-    pub ready_bytes_max: usize,
+    pub total_ready_bytes_max: usize,
     /// Maximum number of rows dispatched by one call of [`poll`](super::Dispatcher::poll). Default 4,096.
     pub poll_rows_max: usize,
     /// Maximum number of rows in one [`Action::Deliver`]. Default 512.
@@ -48,10 +48,10 @@ pub struct Config {
     pub run_rows_max: usize,
     /// Number of undecided outcomes at which delivery stops. They can then exceed this number only by the work in
     /// flight. Default 65,536.
-    pub undecided_max: usize,
+    pub undecided_outcomes_max: usize,
     /// Number of rows that must end in a lane before its floor is raised automatically, and the most that one command
     /// removes. Unless a slow attempt holds its floor back, a lane waits for eight times as many. Default 4,096.
-    pub rows_per_removal: u64,
+    pub rows_per_floor_raise: u64,
     /// How long rows wait for an executor without credit before their shards move to one that has credit. Default 1 s.
     pub stall_timeout: Delay,
     /// Delay before a failed proposal is repeated. Default 100 ms.
@@ -73,15 +73,15 @@ impl Default for Config {
             lease_slack: Delay::from_millis(500),
             lookahead_rows_max: 4_096,
             lookahead_bytes_max: 4 << 20,
-            ready_bytes_max: 64 << 20,
+            total_ready_bytes_max: 64 << 20,
             poll_rows_max: 4_096,
             batch_rows_max: 512,
             batch_bytes_max: 1 << 20,
             topic_quantum: 16,
             namespace_quantum: 256,
             run_rows_max: 4_096,
-            undecided_max: 65_536,
-            rows_per_removal: 4_096,
+            undecided_outcomes_max: 65_536,
+            rows_per_floor_raise: 4_096,
             stall_timeout: Delay::from_secs(1),
             proposal_retry_delay: Delay::from_millis(100),
             late_bound: Delay::from_secs(1),
@@ -93,7 +93,7 @@ impl Default for Config {
 
 /// The term that a dispatcher serves, and the state of the partition at its start.
 #[derive(Clone, Copy, Debug)]
-pub struct Term {
+pub struct TermStart {
     /// The cluster epoch, which is the first part of every token.
     pub epoch: u64,
     /// The leader's term, which is the second part of every token.
@@ -101,7 +101,7 @@ pub struct Term {
     /// The first log index of the term. An executor may already hold rows that fired before it.
     pub first_index: u64,
     /// The watermark at the start of the term.
-    pub watermark: Timestamp,
+    pub watermark_at_start: Timestamp,
 }
 
 /// A topic of the partition.
@@ -125,7 +125,7 @@ pub struct Marks {
 
 /// A row that has fired and not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Row {
+pub struct FiredRow {
     pub position: Position,
     pub id: Arc<str>,
     /// The [`shard_of`](super::shard_of) its shard key, or of its id if the key is empty.
@@ -139,7 +139,7 @@ pub struct Row {
     /// The number of times that it was snoozed.
     pub snoozes: u32,
     /// The entry that fired it.
-    pub fired: FiringEntry,
+    pub firing_entry: FiringEntry,
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. Zero means no limit.
     pub skip_when_later: Delay,
     /// How far its links have moved it past its own due time. Only `skip_when_later` counts this as lateness.
@@ -151,10 +151,10 @@ pub struct Row {
     pub value: Bytes,
 }
 
-impl Row {
+impl FiredRow {
     pub(super) fn location(&self, lane: LaneId) -> RowLocation {
-        let Row { position, shard, attempt, fired, .. } = *self;
-        RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, fired }
+        let FiredRow { position, shard, attempt, firing_entry: fired, .. } = *self;
+        RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, firing_entry: fired }
     }
 
     pub(super) fn is_last_attempt(&self, topic: &Topic) -> bool {
@@ -170,13 +170,13 @@ impl Row {
     }
 
     /// Returns the number that selects the executor of a retry. Snoozes count, so snoozed work changes executors too.
-    pub(super) fn rotation_number(&self) -> u32 {
+    pub(super) fn executor_rotation_number(&self) -> u32 {
         self.attempt.saturating_add(self.snoozes)
     }
 
     /// Returns whether `skip_when_later` forbids a first delivery this long after its position's time. Apply checks the
     /// same condition for SkipLate.
-    pub(super) fn is_too_late(&self, overdue: Delay) -> bool {
+    pub(super) fn exceeds_skip_when_later(&self, overdue: Delay) -> bool {
         let allowed_ms = self.skip_when_later.as_millis();
         allowed_ms > 0 && overdue.as_millis().saturating_add(self.delay_by_links.as_millis()) > allowed_ms
     }
@@ -186,8 +186,8 @@ impl Row {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ScanProgress {
     /// The last position scanned, even if its row has ended. `None` if the range was empty.
-    pub last: Option<Position>,
-    /// False if the range has no rows after `last`.
+    pub last_scanned_position: Option<Position>,
+    /// False if the range has no rows after `last_scanned_position`.
     pub has_more: bool,
 }
 
@@ -200,9 +200,9 @@ pub struct RowLocation {
     /// The number of its next attempt, counted from 1.
     pub attempt: u32,
     /// The token of its latest failure or snooze. That lease has ended, and so have all earlier ones.
-    pub last_ended_lease_token: Option<Token>,
+    pub last_ended_lease_token: Option<FencingToken>,
     /// The entry that fired it.
-    pub fired: FiringEntry,
+    pub firing_entry: FiringEntry,
 }
 
 /// Read access to the partition's rows. Every result must reflect at least the entries whose effects and replies the
@@ -210,19 +210,19 @@ pub struct RowLocation {
 pub trait RowSource {
     /// Appends the rows with `from <= position <= to` that have not ended, in order. Stops after `rows_max` rows, or
     /// when their values reach `bytes_max`. Everything in the range has fired.
-    fn rows(
+    fn read_unended_rows(
         &self,
         lane: LaneId,
         from: Position,
         to: Position,
         rows_max: usize,
         bytes_max: usize,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<FiredRow>,
     ) -> Result<ScanProgress, StoreError>;
 
     /// Counts up to `count_max` rows with `from <= position <= to`, from their keys alone. Returns the last position
     /// counted and the count. It includes rows that have not fired, and rows that have ended but were not removed yet.
-    fn count(
+    fn last_position_and_count(
         &self,
         lane: LaneId,
         from: Position,
@@ -233,7 +233,11 @@ pub trait RowSource {
     /// Locates triggers of a namespace, in the given order. Returns `None` for one that has not fired, has ended, is a
     /// dead letter or has another generation. This must be fast: there may be tens of thousands, and all deliveries
     /// wait meanwhile.
-    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError>;
+    fn locate_fired(
+        &self,
+        namespace: &str,
+        held: &[(&str, Generation)],
+    ) -> Result<Vec<Option<RowLocation>>, StoreError>;
 }
 
 /// An executor's request to open a session.
@@ -251,37 +255,37 @@ pub struct Hello {
     /// is answered in one message. `usize::MAX` means no limit.
     pub bytes_max: usize,
     /// Deliveries from an earlier stream that it still works on. Empty for polls.
-    pub held_leases: Vec<HeldLease>,
+    pub held_leases: Vec<ExecutorLeaseRef>,
     /// True if the session lasts for one unary poll. Its leases outlive it, and it does not replace a stream of the
     /// same executor.
     pub is_poll: bool,
     /// The initial credit if it is less than `in_flight_max`, otherwise 0.
-    pub credit: u32,
+    pub reduced_initial_credit: u32,
     /// Identifies the executor process, or the poll; 0 if the executor gives none.
-    pub instance: u64,
+    pub process_or_poll_id: u64,
     /// The instances of earlier polls whose responses never arrived.
     pub lost_polls: Vec<u64>,
     /// Whether the executor claims [offers](Delivery::is_offer). The leases that such a poll lists are offers too.
     pub accepts_offers: bool,
     /// The number of jobs that it can run at once, or 0 if that is unknown.
-    pub handlers: u32,
+    pub handler_count: u32,
 }
 
 /// A lease as an executor refers to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HeldLease {
+pub struct ExecutorLeaseRef {
     pub namespace: Arc<str>,
     pub id: Arc<str>,
     pub generation: Generation,
-    pub token: Token,
+    pub token: FencingToken,
     /// The attempt number, counted from 1.
     pub attempt: u32,
     /// In a renewal or a hello: the handler's latest progress. `None` keeps the previous one.
     pub progress: Option<Arc<WorkProgress>>,
 }
 
-impl HeldLease {
-    pub(super) fn is_from_earlier_term(&self, term: &Term) -> bool {
+impl ExecutorLeaseRef {
+    pub(super) fn is_from_earlier_term(&self, term: &TermStart) -> bool {
         self.token.epoch == term.epoch && self.token.term < term.term
     }
 }
@@ -304,23 +308,23 @@ pub struct SessionId(pub u64);
 pub struct Welcome {
     pub session: SessionId,
     /// The leases that the executor keeps.
-    pub adopted: Vec<HeldLease>,
+    pub adopted: Vec<ExecutorLeaseRef>,
     /// An older stream of the same executor. Its session is already closed, and the caller must end the stream.
-    pub replaced: Option<SessionId>,
+    pub replaced_session: Option<SessionId>,
 }
 
 /// The response to a lease extension.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtendResult {
     /// Leases that were renewed from now.
-    pub extended: Vec<HeldLease>,
+    pub extended: Vec<ExecutorLeaseRef>,
     /// Leases that the executor no longer holds.
-    pub lost: Vec<HeldLease>,
+    pub lost: Vec<ExecutorLeaseRef>,
 }
 
 /// The sender of an outcome, which also receives the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Origin {
+pub enum OutcomeSender {
     /// A stream.
     Session(SessionId),
     /// A unary call, numbered by the caller.
@@ -329,10 +333,10 @@ pub enum Origin {
 
 /// An executor's report about one delivery.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Outcome {
+pub struct ReportedOutcome {
     /// Echoed in the verdict.
     pub sequence: u64,
-    pub lease: HeldLease,
+    pub lease: ExecutorLeaseRef,
     pub result: WorkResult,
 }
 
@@ -342,7 +346,7 @@ pub enum WorkResult {
     /// The work succeeded.
     Success {
         /// A business command to apply atomically with the completion, or empty.
-        business: Bytes,
+        business_command: Bytes,
         /// The trigger's output as it is stored, or empty.
         output: Bytes,
     },
@@ -350,7 +354,7 @@ pub enum WorkResult {
     /// otherwise another executor may be doing the work.
     EndedWithoutEffect {
         /// A business command to apply atomically with the completion.
-        business: Bytes,
+        business_command: Bytes,
     },
     /// The attempt failed and should be retried.
     Retry {
@@ -371,9 +375,9 @@ pub enum WorkResult {
 }
 
 impl WorkResult {
-    /// Returns a success without an output. `business` may be empty.
-    pub fn success(business: Bytes) -> Self {
-        WorkResult::Success { business, output: Bytes::new() }
+    /// Returns a success without an output. `business_command` may be empty.
+    pub fn success(business_command: Bytes) -> Self {
+        WorkResult::Success { business_command, output: Bytes::new() }
     }
 
     /// Returns a failure that is retried after the policy's backoff.
@@ -393,7 +397,7 @@ pub struct RetryHints {
     pub no_effect: bool,
 }
 
-/// The response to an [`Outcome`].
+/// The response to an [`ReportedOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeResult {
     /// The sequence number of the outcome.
@@ -422,8 +426,8 @@ pub struct Delivery {
     /// The topic, with its settings at the time of delivery.
     pub topic: Arc<Topic>,
     pub lane: LaneId,
-    pub row: Row,
-    pub token: Token,
+    pub row: FiredRow,
+    pub token: FencingToken,
     /// How long the executor may work on it, counted from receipt.
     pub lease_duration: Delay,
     /// The latest reason why its lane had to wait. `None` if it was dispatched at once.
@@ -434,11 +438,11 @@ pub struct Delivery {
     pub in_doubt: bool,
     /// True if that holds for a delivery that this leader has made or adopted.
     pub in_doubt_from_this_term: bool,
-    /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim) it. So a job
-    /// that waits for a handler keeps its last attempt if another job crashes the executor.
+    /// True if the loss of the lease uses no attempt until the executor [claims](super::Dispatcher::claim_offers) it.
+    /// So a job that waits for a handler keeps its last attempt if another job crashes the executor.
     pub is_offer: bool,
     /// True for an offer that has waited too long to run alone. Its executor must start no other work before it.
-    pub needs_drain: bool,
+    pub blocks_other_starts: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
     pub previous_delivery_time: Option<Timestamp>,
     /// Set for the first delivery of a trigger that is later than [`Config::late_bound`].
@@ -449,21 +453,20 @@ impl Delivery {
     /// Returns true only if there were earlier deliveries, and none had an effect. `history` is that of its row.
     ///
     /// The report of a retry must be from this term, because another leader may have delivered the retry since.
-    pub fn has_no_earlier_effect(&self, progress: Option<&AttemptProgress>) -> bool {
+    pub fn has_no_earlier_effect(&self, history: Option<&AttemptHistory>) -> bool {
         if !self.lane.class().is_retry() {
             return !self.is_certainly_first && !self.in_doubt;
         }
-        let is_of_this_term = |token: Token| (token.epoch, token.term) == (self.token.epoch, self.token.term);
-        let is_reported =
-            |progress: &AttemptProgress| progress.no_effect && progress.token.is_some_and(is_of_this_term);
-        !self.in_doubt && progress.is_some_and(is_reported)
+        let is_of_this_term = |token: FencingToken| (token.epoch, token.term) == (self.token.epoch, self.token.term);
+        let is_reported = |history: &AttemptHistory| history.no_effect && history.token.is_some_and(is_of_this_term);
+        !self.in_doubt && history.is_some_and(is_reported)
     }
 
     /// Returns true only if the change of leader is the sole reason why an earlier delivery may have had an effect.
-    pub fn is_in_doubt_only_by_failover(&self, progress: Option<&AttemptProgress>) -> bool {
-        let has_doubtful_attempt = self.lane.class().is_retry() && !progress.is_some_and(|progress| progress.no_effect);
+    pub fn is_in_doubt_only_by_failover(&self, history: Option<&AttemptHistory>) -> bool {
+        let has_doubtful_attempt = self.lane.class().is_retry() && !history.is_some_and(|progress| progress.no_effect);
         !(self.is_certainly_first
-            || self.has_no_earlier_effect(progress)
+            || self.has_no_earlier_effect(history)
             || self.in_doubt_from_this_term
             || has_doubtful_attempt)
     }
@@ -499,15 +502,16 @@ pub struct ProposalTicket(pub u64);
 pub enum Action {
     /// Send deliveries to an executor, in order.
     Deliver { session: SessionId, deliveries: Vec<Delivery> },
-    /// Propose a command, then call [`handle_decision`](super::Dispatcher::handle_decision) once with the ticket.
-    Propose { ticket: ProposalTicket, command: Kind },
+    /// Propose a command, then call [`handle_proposal_result`](super::Dispatcher::handle_proposal_result) once with the
+    /// ticket.
+    Propose { ticket: ProposalTicket, command: CommandKind },
     /// Send verdicts. Drop them if the origin is gone.
-    Results { to: Origin, results: Vec<OutcomeResult> },
+    Results { to: OutcomeSender, results: Vec<OutcomeResult> },
     /// Notify an executor that its work was aborted.
     Revoke {
         session: SessionId,
         /// The lease that it has lost.
-        lease: HeldLease,
+        lease: ExecutorLeaseRef,
     },
     /// Notify an executor of how many of a topic's shards it owns.
     Assigned {
@@ -522,7 +526,7 @@ pub enum Action {
 /// The result of a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "handed over at once; a box would cost an allocation per reply")]
-pub enum Decision {
+pub enum ProposalResult {
     /// The command is durable and was applied.
     Applied {
         /// The index of its entry.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Dispatcher;
 use super::types::RowSource;
-use crate::command::{Complete, DeliveryRef, Kind};
+use crate::command::{CommandKind, Complete, DeliveryRef};
 use crate::lane::Generation;
 use crate::store::StoreError;
 
@@ -24,8 +24,8 @@ pub struct Withdrawal {
 
 impl Withdrawal {
     /// Returns whether a proposal is a withdrawal. It must not enter the log in a later term than its dispatcher's.
-    pub fn is_withdrawal_command(command: &Kind) -> bool {
-        let Kind::Complete(Complete { delivery: Some(report), .. }) = command else { return false };
+    pub fn is_withdrawal_command(command: &CommandKind) -> bool {
+        let CommandKind::Complete(Complete { delivery: Some(report), .. }) = command else { return false };
         report.token.is_none() && report.executor == EXECUTOR
     }
 }
@@ -34,9 +34,13 @@ impl Dispatcher {
     /// Proposes the completion of a trigger if no leader has delivered it, and withholds it until the log has decided.
     /// Returns false, and does nothing, if an executor may have received it. If the source cannot be read, nothing is
     /// proposed.
-    pub fn withdraw(&mut self, withdrawal: Withdrawal, source: &dyn RowSource) -> Result<bool, StoreError> {
+    pub fn withdraw_if_never_delivered(
+        &mut self,
+        withdrawal: Withdrawal,
+        source: &dyn RowSource,
+    ) -> Result<bool, StoreError> {
         let Withdrawal { namespace, id, generation, business_command: business } = withdrawal;
-        let located = source.locate(&namespace, &[(&id, generation)])?.pop().flatten();
+        let located = source.locate_fired(&namespace, &[(&id, generation)])?.pop().flatten();
         let Some(row) = located.filter(|row| self.was_never_delivered(row)) else { return Ok(false) };
         self.withhold_from_delivery(&id, row);
         let attempt = row.attempt;
@@ -45,7 +49,7 @@ impl Dispatcher {
             Some(DeliveryRef { namespace, id, generation: generation.number(), token: None, attempt, executor });
         let command = Complete { delivery: report, business_command: business, output: Bytes::new() };
         // `None`: no caller waits for the reply to this proposal.
-        self.proposals.propose_single(Kind::Complete(command), self.leases.get(generation), None);
+        self.proposals.propose_unmerged_outcome(CommandKind::Complete(command), self.leases.get(generation), None);
         Ok(true)
     }
 }

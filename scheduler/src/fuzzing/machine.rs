@@ -47,7 +47,7 @@ pub(super) fn run(input: &[u8]) -> bool {
         loop {
             let page = read::list(&store, &query, after).expect("triggers can be read");
             for view in &page.items {
-                let single_view = read::get(&store, &view.namespace, &view.id).expect("a trigger can be read");
+                let single_view = read::get_trigger(&store, &view.namespace, &view.id).expect("a trigger can be read");
                 assert_eq!(
                     single_view.map(|single_view| (single_view.state, single_view.due)),
                     Some((view.state, view.due)),

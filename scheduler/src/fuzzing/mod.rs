@@ -13,7 +13,7 @@ use fuzz::Target;
 use prost::Message;
 
 use crate::command::run_codec::{self, Success};
-use crate::command::{Entry, Kind};
+use crate::command::{CommandKind, Entry};
 use crate::keys;
 use crate::lane::TopicId;
 use crate::overlay::{decode_counter, encode_counter};
@@ -63,17 +63,23 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     is_decoded |=
         round_trips(decode_trigger(&shared), |row| encode_trigger(&row.0, &row.1), |encoded| decode_trigger(&encoded));
     is_decoded |= round_trips(
-        decode_fire_record(bytes),
+        decode_fire_record_index(bytes),
         |index| encode_fire_record(*index),
-        |encoded| decode_fire_record(&encoded),
+        |encoded| decode_fire_record_index(&encoded),
+    );
+    is_decoded |= round_trips(
+        decode_released_range(bytes),
+        |row| encode_released_range(row.0, row.1),
+        |encoded| decode_released_range(&encoded),
+    );
+    is_decoded |= round_trips(decode_topic_id(bytes), |id| encode_topic_id(*id), |encoded| decode_topic_id(&encoded));
+    is_decoded |= round_trips(
+        decode_ended_details(&shared),
+        |row| encode_ended_details("a", row),
+        |encoded| decode_ended_details(&encoded),
     );
     is_decoded |=
-        round_trips(decode_release(bytes), |row| encode_release(row.0, row.1), |encoded| decode_release(&encoded));
-    is_decoded |=
-        round_trips(decode_topic_number(bytes), |id| encode_topic_number(*id), |encoded| decode_topic_number(&encoded));
-    is_decoded |=
-        round_trips(decode_history(&shared), |row| encode_history("a", row), |encoded| decode_history(&encoded));
-    is_decoded |= link_row_round_trips::<links::Parent>(bytes) | link_row_round_trips::<links::ConcurrencyKey>(bytes);
+        link_row_round_trips::<links::ParentRow>(bytes) | link_row_round_trips::<links::ConcurrencyKey>(bytes);
     is_decoded |= link_row_round_trips::<links::QueuedTrigger>(bytes) | link_row_round_trips::<links::FollowUp>(bytes);
     is_decoded |= round_trips(campaign::Campaign::from_value(bytes), campaign::Campaign::to_value, |encoded| {
         campaign::Campaign::from_value(&encoded)
@@ -89,30 +95,30 @@ fn fuzz_values(bytes: &[u8]) -> bool {
     if let Ok(run) = Run::decode(bytes) {
         assert_eq!(run_visible_until(bytes).expect("part of a run that was read"), run.visible_until);
         // A place is a trigger's index in the entry that scheduled it.
-        for place in run.places().filter_map(|place| u16::try_from(place).ok()) {
-            let (group, item) = run.find_item(place).expect("a place of the run");
-            let _ = (group.executor(item), group.token(item), group.firing_entry());
+        for place in run.places_in_entry().filter_map(|place| u16::try_from(place).ok()) {
+            let (group, item) = run.find_group_and_index(place).expect("a place of the run");
+            let _ = (group.executor(item), group.fencing_token(item), group.firing_entry());
         }
     }
     if let Ok((id, trigger)) = decode_trigger(&shared) {
         assert_eq!(decode_links(bytes).expect("part of a row that was read"), trigger.links);
-        assert_eq!(trigger_id(bytes).expect("part of a row that was read"), id);
+        assert_eq!(decode_trigger_id(bytes).expect("part of a row that was read"), id);
     }
     is_decoded
 }
 
 fn fuzz_keys(bytes: &[u8]) -> bool {
     let mut is_decoded = false;
-    if let Some((due, scheduling_index, completing_index)) = keys::run_fields(bytes) {
+    if let Some((due, scheduling_index, completing_index)) = keys::decode_run_key(bytes) {
         is_decoded = true;
-        // `run_fields` does not return the lane, so it is read separately.
+        // `decode_run_key` does not return the lane, so it is read separately.
         if let Some(lane) = keys::lane_of(bytes).filter(|_| bytes[0] == keys::run(Default::default(), due, 0, 0)[0]) {
             assert_eq!(keys::run(lane, due, scheduling_index, completing_index), bytes);
         }
     }
     if let Some((minute, lane)) = keys::minute_counter_fields(bytes) {
         is_decoded = true;
-        assert_eq!(keys::minute_counter_fields(&keys::minute_counter(minute, lane)), Some((minute, lane)));
+        assert_eq!(keys::minute_counter_fields(&keys::due_in_minute_counter(minute, lane)), Some((minute, lane)));
     }
     if let Some(time) = keys::fire_record_time(bytes) {
         is_decoded = true;
@@ -138,7 +144,7 @@ fn fuzz_keys(bytes: &[u8]) -> bool {
 fn fuzz_entries(bytes: &[u8]) -> bool {
     let entry = Entry::decode(bytes);
     for command in entry.iter().flat_map(|entry| &entry.commands) {
-        let Some(Kind::CompleteRun(run)) = &command.kind else { continue };
+        let Some(CommandKind::CompleteRun(run)) = &command.kind else { continue };
         let Ok(items) = run_codec::decode(run) else { continue };
         let lane = items.lane();
         let announced_count = items.len();

@@ -43,17 +43,17 @@ fn any_entry_is_read_or_rejected() {
     fuzz::sweep(&ENTRIES, &golden(|name| name.starts_with("entry-")));
 }
 
-fn entry(time: u64, kinds: Vec<Kind>) -> Bytes {
+fn entry(time: u64, kinds: Vec<CommandKind>) -> Bytes {
     entry_at_level(1, time, kinds)
 }
 
-fn entry_at_level(level: u32, time: u64, kinds: Vec<Kind>) -> Bytes {
+fn entry_at_level(level: u32, time: u64, kinds: Vec<CommandKind>) -> Bytes {
     let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
     Bytes::from(Entry { time, commands, feature_level: level }.encode_to_vec())
 }
 
 fn report(id: &str, generation: u64, attempt: u32) -> Option<DeliveryRef> {
-    let token = Some(Token { epoch: 1, term: 1, counter: 7 });
+    let token = Some(FencingToken { epoch: 1, term: 1, counter: 7 });
     Some(DeliveryRef { namespace: "shop".into(), id: id.into(), generation, token, attempt, executor: "e-1".into() })
 }
 
@@ -62,10 +62,15 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
     let namespace = || "shop".to_owned();
     let settings = TopicSettings { rate_milli_per_second, paused, retention_ms: 60_000, ..default_topic_settings() };
     let set = |version, settings| {
-        Kind::SetTopic(SetTopic { namespace: namespace(), topic: "mail".into(), version, settings: Some(settings) })
+        CommandKind::SetTopic(SetTopic {
+            namespace: namespace(),
+            topic: "mail".into(),
+            version,
+            settings: Some(settings),
+        })
     };
     let new = |id: &str, at| {
-        Kind::Schedule(Schedule {
+        CommandKind::Schedule(Schedule {
             namespace: namespace(),
             id: id.into(),
             topic: "mail".into(),
@@ -90,43 +95,47 @@ fn log(rate_milli_per_second: u64, paused: bool) -> Vec<u8> {
             1_000,
             (0..8).map(|n| new(&format!("a{n}"), now)).chain((8..12).map(|n| new(&format!("a{n}"), later))).collect(),
         ),
-        entry(3_000, vec![Kind::Release(release)]),
+        entry(3_000, vec![CommandKind::Release(release)]),
         entry(
             4_000,
             vec![
-                Kind::CompleteRun(run),
-                Kind::Complete(Complete {
+                CommandKind::CompleteRun(run),
+                CommandKind::Complete(Complete {
                     delivery: report("a2", generation(2), 1),
                     business_command: Bytes::new(),
                     output: Default::default(),
                 }),
-                Kind::Retry(Retry { delivery: report("a3", generation(3), 1), error: "no".into(), ..Retry::default() }),
-                Kind::Fail(Fail { delivery: report("a4", generation(4), 1), error: "no".into() }),
-                Kind::Fail(Fail { delivery: report("a5", generation(5), 1), error: "no".into() }),
-                Kind::SkipLate(SkipLate { namespace: namespace(), id: "a6".into(), generation: generation(6) }),
-                Kind::Cancel(Cancel {
+                CommandKind::Retry(Retry {
+                    delivery: report("a3", generation(3), 1),
+                    error: "no".into(),
+                    ..Retry::default()
+                }),
+                CommandKind::Fail(Fail { delivery: report("a4", generation(4), 1), error: "no".into() }),
+                CommandKind::Fail(Fail { delivery: report("a5", generation(5), 1), error: "no".into() }),
+                CommandKind::SkipLate(SkipLate { namespace: namespace(), id: "a6".into(), generation: generation(6) }),
+                CommandKind::Cancel(Cancel {
                     namespace: namespace(),
                     id: "a8".into(),
                     request_id: request.clone(),
                     ..Cancel::default()
                 }),
-                Kind::Reschedule(Reschedule {
+                CommandKind::Reschedule(Reschedule {
                     namespace: namespace(),
                     id: "a9".into(),
                     when: Some(When::After(60_000)),
                     request_id: request,
                     ..Reschedule::default()
                 }),
-                Kind::RunNow(RunNow { namespace: namespace(), id: "a10".into(), ..RunNow::default() }),
-                Kind::Requeue(Requeue { namespace: namespace(), id: "a4".into(), ..Requeue::default() }),
-                Kind::Drop(Drop { namespace: namespace(), id: "a5".into(), ..Drop::default() }),
-                Kind::RaiseFloor(RaiseFloor { lane: lane.number(), due: now, generation: generation(2) }),
+                CommandKind::RunNow(RunNow { namespace: namespace(), id: "a10".into(), ..RunNow::default() }),
+                CommandKind::Requeue(Requeue { namespace: namespace(), id: "a4".into(), ..Requeue::default() }),
+                CommandKind::Drop(Drop { namespace: namespace(), id: "a5".into(), ..Drop::default() }),
+                CommandKind::RaiseFloor(RaiseFloor { lane: lane.number(), due: now, generation: generation(2) }),
             ],
         ),
         entry(5_000, vec![set(2, TopicSettings { paused: !paused, ..settings.clone() }), new("a0", 6_000)]),
         entry(
             80_000,
-            vec![Kind::Complete(Complete {
+            vec![CommandKind::Complete(Complete {
                 delivery: report("a3", generation(3), 2),
                 business_command: Bytes::new(),
                 output: Default::default(),
@@ -150,7 +159,7 @@ fn linked_log() -> Vec<u8> {
     };
     let new = |place: usize, links: Links, if_exists: IfExists| {
         let (id, topic, when, links) = (name(place), "mail".into(), Some(When::At(2_000)), Some(Box::new(links)));
-        Kind::Schedule(Schedule {
+        CommandKind::Schedule(Schedule {
             namespace: namespace(),
             id,
             topic,
@@ -161,7 +170,7 @@ fn linked_log() -> Vec<u8> {
         })
     };
     let all = [
-        Links { children: Some(Children { wait_for_dead_letters: true }), ..Links::default() },
+        Links { children: Some(ParentOptions { wait_for_dead_letters: true }), ..Links::default() },
         Links { parent: name(0), ..keyed(1, true) },
         Links { parent: name(0), ..keyed(2, false) },
         Links { parent: name(0), ..after(1, false) },
@@ -175,18 +184,22 @@ fn linked_log() -> Vec<u8> {
     let log = [
         all.into_iter().enumerate().map(|(place, links)| new(place, links, IfExists::Same)).collect(),
         vec![
-            Kind::CloseChildren(CloseChildren { namespace: namespace(), id: name(0), ..CloseChildren::default() }),
-            Kind::CompleteRun(run_codec::encode(LaneId::new(TopicId(0), Class::High), 1, 1, [success].iter())),
-            Kind::Fail(Fail { delivery: of(1), error: "no".into() }),
-            Kind::RunNow(RunNow { namespace: namespace(), id: name(5), ..RunNow::default() }),
+            CommandKind::CloseChildren(CloseChildren {
+                namespace: namespace(),
+                id: name(0),
+                ..CloseChildren::default()
+            }),
+            CommandKind::CompleteRun(run_codec::encode(LaneId::new(TopicId(0), Class::High), 1, 1, [success].iter())),
+            CommandKind::Fail(Fail { delivery: of(1), error: "no".into() }),
+            CommandKind::RunNow(RunNow { namespace: namespace(), id: name(5), ..RunNow::default() }),
         ],
         vec![
-            Kind::Complete(Complete { delivery: of(4), output: "42".into(), ..Complete::default() }),
-            Kind::Requeue(Requeue { namespace: namespace(), id: name(1), ..Requeue::default() }),
+            CommandKind::Complete(Complete { delivery: of(4), output: "42".into(), ..Complete::default() }),
+            CommandKind::Requeue(Requeue { namespace: namespace(), id: name(1), ..Requeue::default() }),
             new(6, keyed(3, false), IfExists::Replace),
         ],
         vec![
-            Kind::Abort(Abort { namespace: namespace(), id: name(1), ..Abort::default() }),
+            CommandKind::Abort(Abort { namespace: namespace(), id: name(1), ..Abort::default() }),
             new(1, after(4, false), IfExists::Restart),
         ],
     ];

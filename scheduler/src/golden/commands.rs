@@ -29,10 +29,10 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ..Schedule::default()
     };
     let kinds = [
-        ("schedule", Kind::Schedule(schedule)),
+        ("schedule", CommandKind::Schedule(schedule)),
         (
             "cancel",
-            Kind::Cancel(Cancel {
+            CommandKind::Cancel(Cancel {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
@@ -41,7 +41,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ),
         (
             "reschedule",
-            Kind::Reschedule(Reschedule {
+            CommandKind::Reschedule(Reschedule {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
@@ -53,7 +53,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ),
         (
             "run-now",
-            Kind::RunNow(RunNow {
+            CommandKind::RunNow(RunNow {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
@@ -62,7 +62,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ),
         (
             "complete",
-            Kind::Complete(Complete {
+            CommandKind::Complete(Complete {
                 delivery: report.clone(),
                 business_command: Bytes::from_static(b"sold"),
                 output: Default::default(),
@@ -70,7 +70,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ),
         (
             "retry",
-            Kind::Retry(Retry {
+            CommandKind::Retry(Retry {
                 delivery: report.clone(),
                 error: "no".into(),
                 retry_after_ms: 8,
@@ -78,25 +78,28 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 ..Retry::default()
             }),
         ),
-        ("fail", Kind::Fail(Fail { delivery: report, error: "never".into() })),
+        ("fail", CommandKind::Fail(Fail { delivery: report, error: "never".into() })),
         (
             "complete-run",
-            Kind::CompleteRun(CompleteRun {
+            CommandKind::CompleteRun(CompleteRun {
                 lane: 58,
                 due_deltas: vec![5_000, 0, 3],
                 generation_deltas: vec![4_096, 1, -2],
                 executors: vec!["e-1".into(), "e-2".into()],
                 executor_counts: vec![2, 1],
                 token: token(),
-                counter_deltas: vec![1, -9],
+                token_counter_deltas: vec![1, -9],
                 ids: Bytes::new(),
             }),
         ),
-        ("release", Kind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
-        ("skip-late", Kind::SkipLate(SkipLate { namespace: namespace.clone(), id: id.clone(), generation: 4_097 })),
+        ("release", CommandKind::Release(Release { lane: 58, due: 5_000, generation: 4_097 })),
+        (
+            "skip-late",
+            CommandKind::SkipLate(SkipLate { namespace: namespace.clone(), id: id.clone(), generation: 4_097 }),
+        ),
         (
             "set-topic",
-            Kind::SetTopic(SetTopic {
+            CommandKind::SetTopic(SetTopic {
                 namespace: namespace.clone(),
                 topic: "mail".into(),
                 version: 4,
@@ -105,18 +108,21 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
         ),
         (
             "requeue",
-            Kind::Requeue(Requeue {
+            CommandKind::Requeue(Requeue {
                 namespace: namespace.clone(),
                 id: id.clone(),
                 expected_generation,
                 request_id: request.clone(),
             }),
         ),
-        ("drop", Kind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request_id: request })),
-        ("raise-floor", Kind::RaiseFloor(RaiseFloor { lane: 58, due: 5_000, generation: 4_097 })),
+        (
+            "drop",
+            CommandKind::Drop(Drop { namespace: namespace.clone(), id, expected_generation, request_id: request }),
+        ),
+        ("raise-floor", CommandKind::RaiseFloor(RaiseFloor { lane: 58, due: 5_000, generation: 4_097 })),
         (
             "clear",
-            Kind::ClearCompleted(ClearCompleted {
+            CommandKind::ClearCompleted(ClearCompleted {
                 lane: 58,
                 from_due: 4_000,
                 from_generation: 4_096,
@@ -125,7 +131,7 @@ pub(super) fn of_every_kind(golden: &mut Golden) {
                 consecutive_rows_min: 64,
             }),
         ),
-        ("business", Kind::Business(Business { namespace, body: Bytes::from_static(b"buy") })),
+        ("business", CommandKind::Business(Business { namespace, body: Bytes::from_static(b"buy") })),
     ];
     let decode = |kept: Bytes| Entry::decode(kept).unwrap();
     for (name, kind) in kinds {

@@ -5,11 +5,11 @@ use std::fmt::Debug;
 use super::*;
 use crate::record::links::{
     self, ConcurrencyKey, ConcurrencyKeyMember, Dependency, DependencyEnding, Dependent, FollowUp, FollowUpMoves,
-    Parent, QueuedTrigger,
+    ParentRow, QueuedTrigger,
 };
-use crate::reply::{ChildCounts, Outcome};
+use crate::reply::{ChildCounts, TriggerStatus};
 
-const CHILDREN: Option<Children> = Some(Children { wait_for_dead_letters: true });
+const CHILDREN: Option<ParentOptions> = Some(ParentOptions { wait_for_dead_letters: true });
 const COUNTS: ChildCounts = ChildCounts { closed: true, pending: 1, completed: 2, failed: 3, cancelled: 4 };
 
 fn concurrency() -> Option<Concurrency> {
@@ -17,7 +17,10 @@ fn concurrency() -> Option<Concurrency> {
 }
 
 fn dependency() -> Dependency {
-    Dependency { output_omitted: true, ..Dependency::ended("a".into(), Outcome::Completed, Bytes::from_static(b"42")) }
+    Dependency {
+        output_omitted: true,
+        ..Dependency::ended("a".into(), TriggerStatus::Completed, Bytes::from_static(b"42"))
+    }
 }
 
 fn dependents() -> Vec<Dependent> {
@@ -38,9 +41,13 @@ pub(super) fn entries(golden: &mut Golden) {
     };
     let (namespace, id, request) = ("shop".into(), "p".into(), Bytes::from_static(&[7; 16]));
     let kinds = [
-        Kind::Schedule(Schedule { when: Some(When::After(0)), links: Some(Box::new(links)), ..Schedule::default() }),
-        Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 4_097, request_id: request }),
-        Kind::Complete(Complete { output: Bytes::from_static(b"\x00\xff42"), ..Complete::default() }),
+        CommandKind::Schedule(Schedule {
+            when: Some(When::After(0)),
+            links: Some(Box::new(links)),
+            ..Schedule::default()
+        }),
+        CommandKind::CloseChildren(CloseChildren { namespace, id, expected_generation: 4_097, request_id: request }),
+        CommandKind::Complete(Complete { output: Bytes::from_static(b"\x00\xff42"), ..Complete::default() }),
     ];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 4 };
@@ -50,23 +57,24 @@ pub(super) fn entries(golden: &mut Golden) {
 pub(super) fn new_tables(golden: &mut Golden) {
     let hash = IdHash::of("shop", "order-1");
     assert_eq!(
-        keys::topic_of_counter(&golden.bytes("key-linked", &keys::linked_counter(TopicId(7)))),
+        keys::topic_of_counter(&golden.assert_matches_and_read("key-linked", &keys::linked_counter(TopicId(7)))),
         Some(TopicId(7))
     );
-    golden.bytes("key-children", &keys::parent_row(hash));
-    golden.bytes("key-concurrency", &keys::concurrency_key(hash));
-    golden.bytes("key-queue", &keys::concurrency_queue(hash, position()));
-    golden.bytes("key-follow-up", &keys::follow_up(0x0102));
+    golden.assert_matches_and_read("key-children", &keys::parent_row(hash));
+    golden.assert_matches_and_read("key-concurrency", &keys::concurrency_key(hash));
+    golden.assert_matches_and_read("key-queue", &keys::concurrency_queue(hash, position()));
+    golden.assert_matches_and_read("key-follow-up", &keys::follow_up(0x0102));
 
     let namespace = || "shop".to_owned();
     let member = |id: &str, has_fired| ConcurrencyKeyMember {
         id: id.into(),
         queue_due_ms: 5_000,
         first_generation: 4_097,
-        has_fired,
+        is_known_to_have_fired: has_fired,
     };
     let (id, first_generation) = ("p".into(), 4_096);
-    let parent = Parent { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
+    let parent =
+        ParentRow { namespace: namespace(), id, first_generation, wait_for_dead_letters: true, counts: COUNTS };
     row(golden, "children", parent);
     let (name, holders, head) = ("shop-3".into(), vec![member("a", true)], Some(member("b", false)));
     let key = ConcurrencyKey {
@@ -91,7 +99,7 @@ pub(super) fn new_tables(golden: &mut Golden) {
 }
 
 pub(super) fn old_tables(golden: &mut Golden) {
-    let meta = Meta { follow_ups_start: 3, follow_ups_end: 9, ..Meta::initial() };
+    let meta = Meta { stored_follow_ups_start: 3, stored_follow_ups_end: 9, ..Meta::initial() };
     golden.value("meta-with-follow-ups", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
     let links = links::TriggerLinks {
         first_generation: 4_097,
@@ -100,7 +108,7 @@ pub(super) fn old_tables(golden: &mut Golden) {
         ignore_failed_dependencies: true,
         dependents: dependents(),
         parent: "p".into(),
-        children: CHILDREN,
+        parent_options: CHILDREN,
         final_child_counts: Some(COUNTS),
         concurrency: concurrency(),
         queue_due_ms: 5_000,
@@ -109,16 +117,31 @@ pub(super) fn old_tables(golden: &mut Golden) {
     };
     let linked = ("c".to_owned(), Trigger { links: Some(Box::new(links)), blocked_ms: 700, ..Trigger::default() });
     golden.value("trigger-linked", linked, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
-    let history = History {
+    let history = EndedTriggerDetails {
         output: Bytes::from_static(b"\x00\xff42"),
         error: "the dependency a was dropped".into(),
-        ..History::default()
+        ..EndedTriggerDetails::default()
     };
-    golden.value("history-with-output", history, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
-    let child = History { parent: "p".into(), ..History::default() };
-    golden.value("history-of-child", child, |row| encode_history("c", row), |kept| decode_history(&kept).unwrap());
-    let parent = History { first_generation: 4_097, ..History::default() };
-    golden.value("history-of-parent", parent, |row| encode_history("p", row), |kept| decode_history(&kept).unwrap());
+    golden.value(
+        "history-with-output",
+        history,
+        |row| encode_ended_details("c", row),
+        |kept| decode_ended_details(&kept).unwrap(),
+    );
+    let child = EndedTriggerDetails { parent: "p".into(), ..EndedTriggerDetails::default() };
+    golden.value(
+        "history-of-child",
+        child,
+        |row| encode_ended_details("c", row),
+        |kept| decode_ended_details(&kept).unwrap(),
+    );
+    let parent = EndedTriggerDetails { first_generation: 4_097, ..EndedTriggerDetails::default() };
+    golden.value(
+        "history-of-parent",
+        parent,
+        |row| encode_ended_details("p", row),
+        |kept| decode_ended_details(&kept).unwrap(),
+    );
     let mut relinked = links::TriggerLinks { relinked_generation: 4_100, ..Default::default() };
     relinked.dependents.push(relinked.as_dependent("d"));
     row(golden, "links-relinked", relinked);

@@ -37,8 +37,8 @@ fn at(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)
 }
 
-fn token() -> Option<Token> {
-    Some(Token { epoch: 3, term: 7, counter: 1_234 })
+fn token() -> Option<FencingToken> {
+    Some(FencingToken { epoch: 3, term: 7, counter: 1_234 })
 }
 
 fn local() -> Option<LocalTime> {
@@ -92,29 +92,31 @@ fn keys_of_every_table(golden: &mut Golden) {
     let hash = IdHash::of("shop", "order-1");
     let all: [(&str, Vec<u8>); 14] = [
         ("meta", keys::meta().to_vec()),
-        ("topic-name", keys::topic_name("shop", "mail")),
+        ("topic-name", keys::topic_number_by_name("shop", "mail")),
         ("topic", keys::topic(TopicId(0x0102)).to_vec()),
         ("lane", keys::lane(lane()).to_vec()),
         ("due", keys::trigger(lane(), position()).to_vec()),
         ("id", keys::id(hash).to_vec()),
         ("run", keys::run(lane(), position().due, 0x0a_bcde, 0x0a_bcdf).to_vec()),
         ("fired", keys::fire_record(position().due).to_vec()),
-        ("release", keys::release(lane(), position()).to_vec()),
-        ("count", keys::minute_counter(keys::minute_of(position().due), lane()).to_vec()),
+        ("release", keys::released_range(lane(), position()).to_vec()),
+        ("count", keys::due_in_minute_counter(keys::start_of_minute(position().due), lane()).to_vec()),
         ("live", keys::unfinished_counter(lane()).to_vec()),
         ("ended", keys::expiry(position().due, hash).to_vec()),
-        ("history", keys::history(lane(), position()).to_vec()),
+        ("history", keys::individually_ended_index(lane(), position()).to_vec()),
         ("done", keys::completions_counter(lane()).to_vec()),
     ];
     for (name, today) in all {
-        let kept = golden.bytes(&format!("key-{name}"), &today);
+        let kept = golden.assert_matches_and_read(&format!("key-{name}"), &today);
         match name {
             "due" | "release" | "history" => {
                 assert_eq!((keys::lane_of(&kept), keys::position_of(&kept)), (Some(lane()), Some(position())));
             }
-            "run" => assert_eq!(keys::run_fields(&kept), Some((position().due, 0x0a_bcde, 0x0a_bcdf))),
+            "run" => assert_eq!(keys::decode_run_key(&kept), Some((position().due, 0x0a_bcde, 0x0a_bcdf))),
             "fired" => assert_eq!(keys::fire_record_time(&kept), Some(position().due)),
-            "count" => assert_eq!(keys::minute_counter_fields(&kept), Some((keys::minute_of(position().due), lane()))),
+            "count" => {
+                assert_eq!(keys::minute_counter_fields(&kept), Some((keys::start_of_minute(position().due), lane())))
+            }
             "ended" => assert_eq!(keys::expiry_fields(&kept), Some((position().due, hash))),
             "lane" | "live" | "done" => assert_eq!(keys::lane_of(&kept), Some(lane())),
             _ => {}
@@ -126,7 +128,7 @@ fn values_of_every_table(golden: &mut Golden) {
     let sweep = Some(SweepProgress { next_lane_number: 9, oldest_due_ms: 4_000 });
     let meta = Meta { watermark_ms: 5_000, applied_index: 99, feature_level: 1, epoch: 2, sweep, ..Meta::default() };
     golden.value("meta", meta, Meta::to_value, |kept| Meta::from_value(&kept).unwrap());
-    golden.value("topic-name", TopicId(7), |id| encode_topic_number(*id), |kept| decode_topic_number(&kept).unwrap());
+    golden.value("topic-name", TopicId(7), |id| encode_topic_id(*id), |kept| decode_topic_id(&kept).unwrap());
     let lanes = Default::default();
     let (id, namespace, name) = (TopicId(7), "shop".to_owned(), "mail".to_owned());
     let topic = Topic {
@@ -134,8 +136,8 @@ fn values_of_every_table(golden: &mut Golden) {
         namespace,
         name,
         settings: settings(),
-        version: 4,
-        idle: false,
+        settings_version: 4,
+        empty_at_last_sweep: false,
         deleted: false,
         namespace_paused: false,
         share: None,
@@ -143,12 +145,12 @@ fn values_of_every_table(golden: &mut Golden) {
         lane_marks: lanes,
     };
     golden.value("topic", topic, Topic::encode, |kept| Topic::decode(TopicId(7), &kept).unwrap());
-    let marks = LaneMarks { floor: position(), forgotten: Position { due: at(3), ..position() }, released: None };
+    let marks = LaneMarks { floor: position(), retention_floor: Position { due: at(3), ..position() }, released: None };
     golden.value("lane", marks, LaneMarks::encode, |kept| LaneMarks::decode(&kept).unwrap());
     let held = LaneMarks { released: Some(Position { due: at(9), ..position() }), ..marks };
     golden.value("lane-held", held, LaneMarks::encode, |kept| LaneMarks::decode(&kept).unwrap());
 
-    let progress = AttemptProgress {
+    let progress = AttemptHistory {
         first_attempt_class_number: 2,
         first_due_ms: 5_000,
         fired_time: 5_001,
@@ -159,7 +161,7 @@ fn values_of_every_table(golden: &mut Golden) {
         token: token(),
         decided_ms: 6_000,
         log_index: 99,
-        ..AttemptProgress::default()
+        ..AttemptHistory::default()
     };
     let trigger = Trigger {
         shard_key: "customer-9".into(),
@@ -171,7 +173,7 @@ fn values_of_every_table(golden: &mut Golden) {
         requested_due_plus_one: 4_001,
         created_ms: 1_000,
         changed_at_plus_one: 2_001,
-        progress: Some(progress),
+        attempt_history: Some(progress),
         ..Trigger::default()
     };
     let encode = |row: &(String, Trigger)| encode_trigger(&row.0, &row.1);
@@ -179,8 +181,8 @@ fn values_of_every_table(golden: &mut Golden) {
     golden.value(
         "history",
         "order-1".to_owned(),
-        |id| encode_history(id, &History::default()),
-        |kept| trigger_id(&kept).unwrap().to_owned(),
+        |id| encode_ended_details(id, &EndedTriggerDetails::default()),
+        |kept| decode_trigger_id(&kept).unwrap().to_owned(),
     );
 
     let remembered = PastRequest {
@@ -222,12 +224,23 @@ fn values_of_every_table(golden: &mut Golden) {
     group.push(Generation::new(5, 2), "a", "e-1", 40, 0);
     group.push(Generation::new(5, 4), "b", "e-1", 39, 40);
     group.push(Generation::new(5, 5), "c", "e-2", 500, 39);
-    let run = Run { visible_until: at(9_000), decided_at: at(6_000), groups: vec![group.clone(), group] };
+    let run =
+        Run { visible_until: at(9_000), decided_at: at(6_000), groups_by_firing_entry: vec![group.clone(), group] };
     golden.value("run", run, Run::encode, |kept| Run::decode(&kept).unwrap());
 
-    golden.value("fired", 0x0a_bcde, |index| encode_fire_record(*index), |kept| decode_fire_record(&kept).unwrap());
+    golden.value(
+        "fired",
+        0x0a_bcde,
+        |index| encode_fire_record(*index),
+        |kept| decode_fire_record_index(&kept).unwrap(),
+    );
     let release = (position(), FiringEntry { time: at(5_001), index: 98 });
-    golden.value("release", release, |row| encode_release(row.0, row.1), |kept| decode_release(&kept).unwrap());
+    golden.value(
+        "release",
+        release,
+        |row| encode_released_range(row.0, row.1),
+        |kept| decode_released_range(&kept).unwrap(),
+    );
     golden.value("counter", -5, |count| encode_counter(*count), |kept| decode_counter(&kept));
 }
 
@@ -244,8 +257,8 @@ fn pauses(golden: &mut Golden) {
         namespace,
         name,
         settings,
-        version: 4,
-        idle: false,
+        settings_version: 4,
+        empty_at_last_sweep: false,
         deleted: false,
         namespace_paused: true,
         share: None,
@@ -254,8 +267,14 @@ fn pauses(golden: &mut Golden) {
     };
     golden.value("topic-paused", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
     let kinds = [
-        Kind::SetNamespace(SetNamespace { namespace: "*".into(), version: 3, pause, settings: None, pause_stamp: 0 }),
-        Kind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
+        CommandKind::SetNamespace(SetNamespace {
+            namespace: "*".into(),
+            version: 3,
+            pause,
+            settings: None,
+            pause_stamp: 0,
+        }),
+        CommandKind::Skip(Skip { namespace: "shop".into(), id: "a".into(), generation: 4_097 }),
     ];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 2 };
@@ -263,7 +282,7 @@ fn pauses(golden: &mut Golden) {
 }
 
 fn conditions(golden: &mut Golden) {
-    use crate::command::{Change, IfExists, Operation, Transact};
+    use crate::command::{IfExists, Operation, Transact, TransactChange};
     let traceparent = format!("00-{:032x}-{:016x}-01", 1, 2);
     let request = Bytes::from_static(&[7; 16]);
     let replace = Schedule {
@@ -274,13 +293,14 @@ fn conditions(golden: &mut Golden) {
         ..Schedule::default()
     };
     let changes = [
-        Change::Schedule(Schedule { id: "b".into(), if_exists: IfExists::Keep.into(), ..Schedule::default() }),
-        Change::Cancel(Cancel { id: "c".into(), ..Cancel::default() }),
-        Change::Reschedule(Reschedule { id: "d".into(), ..Reschedule::default() }),
-        Change::RunNow(RunNow { id: "e".into(), ..RunNow::default() }),
+        TransactChange::Schedule(Schedule { id: "b".into(), if_exists: IfExists::Keep.into(), ..Schedule::default() }),
+        TransactChange::Cancel(Cancel { id: "c".into(), ..Cancel::default() }),
+        TransactChange::Reschedule(Reschedule { id: "d".into(), ..Reschedule::default() }),
+        TransactChange::RunNow(RunNow { id: "e".into(), ..RunNow::default() }),
     ];
     let operations = changes.map(|change| Operation { change: Some(change) }).into();
-    let kinds = [Kind::Schedule(replace), Kind::Transact(Transact { operations, request_id: request.clone() })];
+    let kinds =
+        [CommandKind::Schedule(replace), CommandKind::Transact(Transact { operations, request_id: request.clone() })];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 2 };
     golden.value("entry-replace-and-transact", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
@@ -321,7 +341,7 @@ fn quotas(golden: &mut Golden) {
         encryption_key_hash: vec![7; 16],
     });
     let row = Namespace { namespace: "shop".into(), version: 4, pause: None, settings, pause_stamp: 0 };
-    let commands = vec![Command { kind: Some(Kind::SetNamespace(row.clone())) }];
+    let commands = vec![Command { kind: Some(CommandKind::SetNamespace(row.clone())) }];
     golden.value("namespace-quotas", row, Namespace::to_value, |kept: Bytes| Namespace::from_value(&kept).unwrap());
     let entry = Entry { time: 5_000, commands, feature_level: 2 };
     golden.value("entry-quotas", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
@@ -332,17 +352,17 @@ fn control(golden: &mut Golden) {
     let (namespace, id, request) = (String::from("shop"), String::from("a"), Bytes::from_static(&[7; 16]));
     let settings = Some(TopicSettings { max_run_ms: 60_000, ..settings() });
     let kinds = [
-        Kind::Abort(Abort {
+        CommandKind::Abort(Abort {
             namespace: namespace.clone(),
             id: id.clone(),
             expected_generation: 4_097,
             request_id: request.clone(),
             undelivered_generation: 4_098,
         }),
-        Kind::RetryNow(RetryNow { namespace, id: id.clone(), expected_generation: 4_097, request_id: request }),
-        Kind::Retry(Retry { snooze: true, retry_after_ms: 8, ..Retry::default() }),
-        Kind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..Schedule::default() }),
-        Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
+        CommandKind::RetryNow(RetryNow { namespace, id: id.clone(), expected_generation: 4_097, request_id: request }),
+        CommandKind::Retry(Retry { snooze: true, retry_after_ms: 8, ..Retry::default() }),
+        CommandKind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..Schedule::default() }),
+        CommandKind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
     ];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 3 };
@@ -352,11 +372,12 @@ fn control(golden: &mut Golden) {
         ids: crate::command::run_codec::encode_ids(["a", "order-1"].into_iter()),
         ..CompleteRun::default()
     };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::CompleteRun(run)) }], feature_level: 3 };
+    let entry =
+        Entry { time: 5_000, commands: vec![Command { kind: Some(CommandKind::CompleteRun(run)) }], feature_level: 3 };
     golden.value("entry-run-with-ids", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
 
-    let progress = Some(AttemptProgress { snoozes: 3, expired_leases: 2, ..AttemptProgress::default() });
-    let row = (id, Trigger { idempotency_generation: 4_096, progress, ..Trigger::default() });
+    let progress = Some(AttemptHistory { snoozes: 3, expired_leases: 2, ..AttemptHistory::default() });
+    let row = (id, Trigger { idempotency_generation: 4_096, attempt_history: progress, ..Trigger::default() });
     golden.value("trigger-snoozed", row, |row| encode_trigger(&row.0, &row.1), |kept| decode_trigger(&kept).unwrap());
     let record = IdRecord {
         stage: Stage::Ended,
@@ -371,24 +392,24 @@ fn control(golden: &mut Golden) {
 }
 
 fn shares(golden: &mut Golden) {
-    use crate::shares::{Assignment, Grants, Report, ShareState, Usage};
+    use crate::shares::{Grants, ShareAssignment, ShareReport, ShareState, Usage};
     let (assignment, slots, rate) = (
         AssignmentId { term: 5, sequence: 6 },
-        LimitPart { granted: 1, reserved: 2 },
-        LimitPart { granted: 3, reserved: 4 },
+        ShareOfLimit { granted: 1, reserved: 2 },
+        ShareOfLimit { granted: 3, reserved: 4 },
     );
     let executors = vec!["e-1".to_owned()];
     let share = Share {
-        epoch: 7,
+        cluster_epoch: 7,
         revision: 8,
-        assignment,
+        assignment_id: assignment,
         concurrency: slots,
         rate,
         executors,
         has_unlisted_executors: true,
         long_leases_until_ms: 9_000,
     };
-    let commands = vec![Command { kind: Some(Kind::SetShare(SetShare { topic: 7, share: share.clone() })) }];
+    let commands = vec![Command { kind: Some(CommandKind::SetShare(SetShare { topic_id: 7, share: share.clone() })) }];
     let entry = Entry { time: 5_000, commands, feature_level: 3 };
     golden.value("entry-set-share", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let (id, namespace, name) = (TopicId(7), String::from("shop"), String::from("mail"));
@@ -397,8 +418,8 @@ fn shares(golden: &mut Golden) {
         namespace: namespace.clone(),
         name: name.clone(),
         settings: settings(),
-        version: 4,
-        idle: false,
+        settings_version: 4,
+        empty_at_last_sweep: false,
         deleted: false,
         namespace_paused: false,
         share: Some(Box::new(share)),
@@ -407,21 +428,27 @@ fn shares(golden: &mut Golden) {
     };
     golden.value("topic-with-share", topic, Topic::encode, |kept: Bytes| Topic::decode(id, &kept).unwrap());
 
-    let (slots, rate) = (Usage { total: 12, part: slots, wanted: 10 }, Usage { total: 13, part: rate, wanted: 11 });
+    let (slots, rate) = (
+        Usage { total_limit: 12, partition_share: slots, wanted: 10 },
+        Usage { total_limit: 13, partition_share: rate, wanted: 11 },
+    );
     let state = ShareState {
         settings_version: 4,
         committed_assignment: assignment,
         slots,
         rate,
-        has_delivered: true,
+        has_delivered_since_grant: true,
         has_executor: true,
     };
     let report =
-        Report { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
-    golden.value("share-report", report, Report::encode_to_vec, |kept: Bytes| Report::decode(kept).unwrap());
+        ShareReport { namespace: namespace.clone(), topic: name.clone(), partition: 2, term: 3, sequence: 9, state };
+    golden.value("share-report", report, ShareReport::encode_to_vec, |kept: Bytes| ShareReport::decode(kept).unwrap());
     let grants = Some(Grants { slots: 1, rate: 3 });
-    let assignment = Assignment { namespace, topic: name, partition: 2, settings_version: 4, id: assignment, grants };
-    golden.value("share-order", assignment, Assignment::encode_to_vec, |kept: Bytes| Assignment::decode(kept).unwrap());
+    let assignment =
+        ShareAssignment { namespace, topic: name, partition: 2, settings_version: 4, id: assignment, grants };
+    golden.value("share-order", assignment, ShareAssignment::encode_to_vec, |kept: Bytes| {
+        ShareAssignment::decode(kept).unwrap()
+    });
 }
 
 fn stamps(golden: &mut Golden) {
@@ -431,9 +458,9 @@ fn stamps(golden: &mut Golden) {
     let row = Namespace { namespace: "shop".into(), version: 4, pause_stamp: 10_002, ..Namespace::default() };
     let settings = Some(TopicSettings { pause_stamp: 10_004, ..settings() });
     let kinds = [
-        Kind::SetPause(SetPause { namespace: "shop".into(), topic: "mail".into(), stamp: 10_001, pause }),
-        Kind::SetNamespace(row.clone()),
-        Kind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
+        CommandKind::SetPause(SetPause { namespace: "shop".into(), topic: "mail".into(), stamp: 10_001, pause }),
+        CommandKind::SetNamespace(row.clone()),
+        CommandKind::SetTopic(SetTopic { settings, ..SetTopic::default() }),
     ];
     let entry =
         Entry { time: 5_000, commands: kinds.map(|kind| Command { kind: Some(kind) }).into(), feature_level: 4 };
@@ -443,13 +470,15 @@ fn stamps(golden: &mut Golden) {
 
 fn retries(golden: &mut Golden) {
     let retry = Retry { retry_after_ms: 8, retry_after_is_minimum: true, no_effect: true, ..Retry::default() };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], feature_level: 4 };
+    let entry =
+        Entry { time: 5_000, commands: vec![Command { kind: Some(CommandKind::Retry(retry)) }], feature_level: 4 };
     golden.value("entry-retry-at-least", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let retry = Retry { snooze: true, retry_immediately: true, ..Retry::default() };
-    let entry = Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::Retry(retry)) }], feature_level: 4 };
+    let entry =
+        Entry { time: 5_000, commands: vec![Command { kind: Some(CommandKind::Retry(retry)) }], feature_level: 4 };
     golden.value("entry-retry-at-once", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
-    let progress = Some(AttemptProgress { no_effect: true, ..AttemptProgress::default() });
-    let row = (String::from("a"), Trigger { progress, ..Trigger::default() });
+    let progress = Some(AttemptHistory { no_effect: true, ..AttemptHistory::default() });
+    let row = (String::from("a"), Trigger { attempt_history: progress, ..Trigger::default() });
     let decode = |kept: Bytes| decode_trigger(&kept).unwrap();
     golden.value("trigger-without-effect", row, |row| encode_trigger(&row.0, &row.1), decode);
     for (name, class) in [("key-high-retries", Class::HighRetry), ("key-low-retries", Class::LowRetry)] {
@@ -461,16 +490,19 @@ fn retries(golden: &mut Golden) {
 fn deletions(golden: &mut Golden) {
     let (id, namespace, name) = (TopicId(7), "shop".to_owned(), "mail".to_owned());
     let delete = DeleteTopic { namespace: namespace.clone(), topic: name.clone(), version: 5, pause_stamp: 10_002 };
-    let entry =
-        Entry { time: 5_000, commands: vec![Command { kind: Some(Kind::DeleteTopic(delete)) }], feature_level: 4 };
+    let entry = Entry {
+        time: 5_000,
+        commands: vec![Command { kind: Some(CommandKind::DeleteTopic(delete)) }],
+        feature_level: 4,
+    };
     golden.value("entry-delete-topic", entry, Entry::encode_to_vec, |kept: Bytes| Entry::decode(kept).unwrap());
     let topic = Topic {
         id,
         namespace,
         name,
         settings: default_topic_settings(),
-        version: 5,
-        idle: false,
+        settings_version: 5,
+        empty_at_last_sweep: false,
         deleted: true,
         namespace_paused: false,
         share: None,
@@ -481,10 +513,10 @@ fn deletions(golden: &mut Golden) {
     lowered.former_lease_durations.record_change(60_000, 30_000, Timestamp::from_millis(5_000));
     golden.value("topic-with-former-lease", lowered, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
     golden.value("topic-deleted", topic, Topic::encode, |kept| Topic::decode(id, &kept).unwrap());
-    golden.bytes("key-deleted-version", &keys::highest_deleted_topic_version());
-    let decode = |kept: Bytes| decode_deleted_version(&kept).unwrap();
-    golden.value("deleted-version", 5, |version| encode_deleted_version(*version), decode);
-    golden.bytes("key-erased", &keys::erasure(5));
+    golden.assert_matches_and_read("key-deleted-version", &keys::highest_deleted_topic_version());
+    let decode = |kept: Bytes| decode_highest_deleted_topic_version(&kept).unwrap();
+    golden.value("deleted-version", 5, |version| encode_highest_deleted_topic_version(*version), decode);
+    golden.assert_matches_and_read("key-erased", &keys::erasure(5));
     let decode = |kept: Bytes| crate::record::decode_erasure_time(&kept).unwrap();
     golden.value("erased", Timestamp::from_millis(7), |time| crate::record::encode_erasure_time(*time), decode);
 }
@@ -508,5 +540,5 @@ fn golden_bytes_survive_a_round_trip() {
     linked::new_tables(&mut golden);
     linked::old_tables(&mut golden);
     campaigns::rows(&mut golden);
-    golden.done();
+    golden.assert_all_files_used();
 }

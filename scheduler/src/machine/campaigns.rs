@@ -13,8 +13,8 @@ use crate::keys;
 use crate::lane::{LaneId, Position, TopicId};
 use crate::read::sparse;
 use crate::record::campaign::Campaign;
-use crate::record::{IdRecord, Stage, Trigger, corrupt, decode_campaign};
-use crate::reply::Outcome;
+use crate::record::{IdRecord, Stage, Trigger, corrupt_row_error, decode_campaign_name};
+use crate::reply::TriggerStatus;
 use crate::state::cache::ApplyCache;
 use crate::state::trigger_state;
 use crate::store::{Read, StoreError, break_if};
@@ -27,7 +27,7 @@ use super::PartitionWriter;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CampaignCount {
     /// Neither ended nor a dead letter.
-    Waiting,
+    Unfinished,
     Dead,
     Completed,
     /// Ended as a dead letter.
@@ -37,20 +37,20 @@ pub(super) enum CampaignCount {
 
 impl CampaignCount {
     /// Returns the count to which a trigger belongs after it has ended with this outcome.
-    pub fn after_outcome(outcome: Outcome) -> CampaignCount {
+    pub fn after_outcome(outcome: TriggerStatus) -> CampaignCount {
         match outcome {
-            Outcome::Completed => CampaignCount::Completed,
-            Outcome::DeadLettered => CampaignCount::Dropped,
+            TriggerStatus::Completed => CampaignCount::Completed,
+            TriggerStatus::DeadLettered => CampaignCount::Dropped,
             _ => CampaignCount::Cancelled,
         }
     }
 
     fn field_in(self, campaign: &mut Campaign) -> &mut u64 {
         match self {
-            CampaignCount::Waiting => &mut campaign.waiting,
+            CampaignCount::Unfinished => &mut campaign.waiting,
             CampaignCount::Dead => &mut campaign.dead,
             CampaignCount::Completed => &mut campaign.completed,
-            CampaignCount::Dropped => &mut campaign.dropped,
+            CampaignCount::Dropped => &mut campaign.dropped_dead_letters,
             CampaignCount::Cancelled => &mut campaign.cancelled,
         }
     }
@@ -84,7 +84,7 @@ impl CampaignChanges {
 
     /// Moves a trigger between the counts of its campaign, if it has one. `from` is `None` if it is not counted yet.
     #[inline]
-    pub fn move_trigger(
+    pub fn recount_trigger(
         &mut self,
         cache: &mut ApplyCache,
         lane: LaneId,
@@ -93,14 +93,14 @@ impl CampaignChanges {
         to: CampaignCount,
     ) {
         if let Some(name) = trigger.campaign() {
-            self.move_in_campaign(cache, lane.topic(), name, from, Some(to));
+            self.recount_in_campaign(cache, lane.topic(), name, from, Some(to));
         }
     }
 
-    /// Like [`move_trigger`](Self::move_trigger), but reads the campaign from the trigger's row. Call it before that
-    /// row is removed. `to` is `None` if the trigger leaves the campaign.
+    /// Like [`recount_trigger`](Self::recount_trigger), but reads the campaign from the trigger's row. Call it before
+    /// that row is removed. `to` is `None` if the trigger leaves the campaign.
     #[inline]
-    pub fn move_stored_trigger(
+    pub fn recount_stored_trigger(
         &mut self,
         partition: &mut PartitionWriter<'_, '_>,
         record: &IdRecord,
@@ -109,31 +109,31 @@ impl CampaignChanges {
         if !partition.cache.may_have_campaigns(record.lane.topic()) {
             return Ok(());
         }
-        let row = trigger_state::read_encoded_row(partition.overlay, record.lane, record.position)?;
-        if let Some(name) = decode_campaign(&row)? {
-            let from = if record.stage == Stage::Dead { CampaignCount::Dead } else { CampaignCount::Waiting };
-            self.move_in_campaign(partition.cache, record.lane.topic(), name, Some(from), to);
+        let row = trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?;
+        if let Some(name) = decode_campaign_name(&row)? {
+            let from = if record.stage == Stage::Dead { CampaignCount::Dead } else { CampaignCount::Unfinished };
+            self.recount_in_campaign(partition.cache, record.lane.topic(), name, Some(from), to);
         }
         Ok(())
     }
 
     /// Counts the successes of a run as completed. The positions must be in order.
-    pub fn complete_run(
+    pub fn count_run_as_completed(
         &mut self,
         store: &dyn Read,
         lane: LaneId,
         positions: impl Iterator<Item = Position>,
     ) -> Result<(), StoreError> {
-        sparse::visit_triggers(store, lane, positions, |_, _, row| {
-            if let Some(name) = decode_campaign(row)? {
-                self.push(lane.topic(), name, Some(CampaignCount::Waiting), Some(CampaignCount::Completed));
+        sparse::visit_triggers_at_positions(store, lane, positions, |_, _, row| {
+            if let Some(name) = decode_campaign_name(row)? {
+                self.push(lane.topic(), name, Some(CampaignCount::Unfinished), Some(CampaignCount::Completed));
             }
             Ok(())
         })
     }
 
     /// Moves one trigger between the counts of the campaign with this name.
-    pub fn move_in_campaign(
+    pub fn recount_in_campaign(
         &mut self,
         cache: &mut ApplyCache,
         topic: TopicId,
@@ -165,14 +165,14 @@ impl CampaignChanges {
 /// Applies the changes of one campaign to its row. Its retention begins when its last trigger has ended.
 fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChange]) -> Result<(), StoreError> {
     let CampaignId { topic: topic_id, name } = &changes[0].campaign;
-    let topic = partition.topics.topic(*topic_id).ok_or_else(|| corrupt("topic"))?;
+    let topic = partition.topics.topic(*topic_id).ok_or_else(|| corrupt_row_error("topic"))?;
     let key = keys::campaign(&topic.namespace, &topic.name, name);
-    let stored = partition.overlay.get(&key)?.map(|value| Campaign::from_value(&value)).transpose()?;
+    let stored = partition.buffered_store.get(&key)?.map(|value| Campaign::from_value(&value)).transpose()?;
     if let Some(until) = stored.and_then(|stored| stored.visible_until) {
-        partition.overlay.delete(&keys::campaign_expiry(Timestamp::from_millis(until), &key));
+        partition.buffered_store.delete(&keys::campaign_expiry(Timestamp::from_millis(until), &key));
     }
     let new_campaign = Campaign { created_ms: partition.now.as_millis(), ..Campaign::default() };
-    let mut campaign = stored.filter(|stored| stored.is_visible(partition.now)).unwrap_or(new_campaign);
+    let mut campaign = stored.filter(|stored| stored.is_within_retention(partition.now)).unwrap_or(new_campaign);
     let unfinished_before = campaign.unfinished();
     for change in changes {
         for (count, delta) in [(change.from, -1), (change.to, 1)] {
@@ -182,22 +182,22 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
         }
     }
     if campaign.unfinished() != unfinished_before {
-        partition.overlay.add_to_counter(
-            &keys::in_campaigns_counter(*topic_id),
+        partition.buffered_store.add_to_counter(
+            &keys::unfinished_campaign_triggers_counter(*topic_id),
             campaign.unfinished().wrapping_sub(unfinished_before) as i64,
         );
     }
     if campaign.is_empty() {
-        partition.overlay.delete(&key);
+        partition.buffered_store.delete(&key);
         return Ok(());
     }
     campaign.visible_until = None;
     if campaign.unfinished() == 0 {
         let until = trigger_state::visible_until(partition.now, topic.settings.retention_ms);
         campaign.visible_until = Some(until.as_millis());
-        partition.overlay.put(&keys::campaign_expiry(until, &key), Vec::new());
+        partition.buffered_store.put(&keys::campaign_expiry(until, &key), Vec::new());
     }
-    partition.overlay.put(&key, campaign.to_value());
+    partition.buffered_store.put(&key, campaign.to_value());
     Ok(())
 }
 
@@ -205,16 +205,17 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
 pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_keys = Vec::new();
     if partition.feature_level >= LEVEL_0_4 {
-        let end = keys::campaign_expiry(partition.now.next(), &[]);
-        partition.overlay.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
+        let end = keys::campaign_expiry(partition.now.next_millisecond(), &[]);
+        partition.buffered_store.scan(&[keys::CAMPAIGN_EXPIRY], &end, &mut |key, _| {
             expired_keys.push(key.to_vec());
             break_if(expired_keys.len() == max)
         })?;
     }
     for key in &expired_keys {
-        let (_, campaign) = keys::campaign_expiry_fields(key).ok_or_else(|| corrupt("expiry of a campaign"))?;
-        partition.overlay.delete(campaign);
-        partition.overlay.delete(key);
+        let (_, campaign_key) =
+            keys::campaign_expiry_fields(key).ok_or_else(|| corrupt_row_error("expiry of a campaign"))?;
+        partition.buffered_store.delete(campaign_key);
+        partition.buffered_store.delete(key);
     }
     Ok(expired_keys.len() < max)
 }

@@ -26,7 +26,7 @@ fn has_at_most_chars(text: &str, max: usize) -> bool {
 
 /// Validates a Schedule, and returns its class and due time.
 pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), Refusal> {
-    names(&command.namespace, &command.id, &command.topic)?;
+    namespace_id_and_topic(&command.namespace, &command.id, &command.topic)?;
     let payload_bytes =
         if level < LEVEL_0_2 { command.payload.len() } else { encrypted_payload::plaintext_len(&command.payload) };
     sizes(&command.shard_key, payload_bytes, command.labels.len())?;
@@ -51,7 +51,7 @@ pub(super) fn schedule(command: &Schedule, level: u32) -> Result<(Class, When), 
     Ok((class, when(command.when)?))
 }
 
-pub(super) fn names(namespace_name: &str, id: &str, topic: &str) -> Result<(), Refusal> {
+pub(super) fn namespace_id_and_topic(namespace_name: &str, id: &str, topic: &str) -> Result<(), Refusal> {
     namespace(namespace_name)?;
     id_syntax("id", id)?;
     topic_name(topic)

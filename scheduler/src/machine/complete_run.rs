@@ -21,7 +21,7 @@ use crate::injected_bugs;
 use crate::keys;
 use crate::lane::{Generation, LaneId, Position};
 use crate::read::sparse;
-use crate::record::{Run, RunGroup, trigger_id};
+use crate::record::{Run, RunGroup, decode_trigger_id};
 use crate::reply::{Effect, FiringEntry, Reply};
 use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::StoreError;
@@ -60,12 +60,12 @@ impl RunBuilder {
         if self.last_fired != Some(fired) {
             // Only a rate-limited lane has further groups.
             let capacity = if self.last_fired.is_none() { expected_count } else { 0 };
-            self.run.groups.push(RunGroup {
+            self.run.groups_by_firing_entry.push(RunGroup {
                 fired_time: fired.time.as_millis(),
                 fired_index: fired.index,
-                places: Vec::with_capacity(capacity),
+                places_in_entry: Vec::with_capacity(capacity),
                 ids: Vec::with_capacity(capacity),
-                counter_deltas: Vec::with_capacity(capacity),
+                token_counter_deltas: Vec::with_capacity(capacity),
                 epoch: success.token.epoch,
                 term: success.token.term,
                 ..RunGroup::default()
@@ -73,7 +73,7 @@ impl RunBuilder {
             self.last_fired = Some(fired);
             self.last_counter = 0;
         }
-        if let Some(group) = self.run.groups.last_mut() {
+        if let Some(group) = self.run.groups_by_firing_entry.last_mut() {
             group.push(success.position.generation, id, success.executor, success.token.counter, self.last_counter);
             self.last_counter = success.token.counter;
         }
@@ -88,11 +88,11 @@ impl RunBuilder {
         (due, scheduling_index): (Timestamp, u64),
     ) {
         let RunBuilder { mut run, groups_before, .. } = self;
-        if run.groups.len() > groups_before {
-            partition.overlay.put(&keys::run(lane, due, scheduling_index, partition.log_index), run.encode());
+        if run.groups_by_firing_entry.len() > groups_before {
+            partition.buffered_store.put(&keys::run(lane, due, scheduling_index, partition.log_index), run.encode());
             partition.cache.mark_may_have_runs(lane);
         }
-        for RunGroup { places, ids, .. } in run.groups.drain(groups_before..) {
+        for RunGroup { places_in_entry: places, ids, .. } in run.groups_by_firing_entry.drain(groups_before..) {
             for (place, id) in places.into_iter().zip(ids) {
                 let position = Position { due, generation: Generation::new(scheduling_index, place as usize) };
                 partition.push_effect(Effect::Ended { lane, position });
@@ -129,12 +129,16 @@ impl ApplyContext<'_, '_> {
         let merged_positions = self.merge_into_runs(lane, candidates, ids, &mut rejected)?;
         let merged_count = merged_positions.len() as i64;
         if merged_count > 0 {
-            self.partition.overlay.add_to_counter(&keys::unfinished_counter(lane), -merged_count);
-            self.partition.overlay.add_to_counter(&keys::completions_counter(lane), merged_count);
+            self.partition.buffered_store.add_to_counter(&keys::unfinished_counter(lane), -merged_count);
+            self.partition.buffered_store.add_to_counter(&keys::completions_counter(lane), merged_count);
         }
         rejected.sort_unstable();
         if self.partition.cache.may_have_campaigns(lane.topic()) {
-            self.campaign_changes.complete_run(self.partition.overlay, lane, merged_positions.into_iter())?;
+            self.campaign_changes.count_run_as_completed(
+                self.partition.buffered_store,
+                lane,
+                merged_positions.into_iter(),
+            )?;
         }
         Ok(Reply::RunDecided { rejected })
     }
@@ -160,9 +164,13 @@ impl ApplyContext<'_, '_> {
         let existing_runs = read_existing_runs(self.partition, lane, &origins)?;
         let mut ids = ids.into_iter();
         for (successes, ExistingRuns { places, current_entry_run }) in origins.into_iter().zip(existing_runs) {
-            let run =
-                current_entry_run.unwrap_or(Run { visible_until, decided_at: self.partition.now, groups: Vec::new() });
-            let mut builder = RunBuilder { groups_before: run.groups.len(), run, last_fired: None, last_counter: 0 };
+            let run = current_entry_run.unwrap_or(Run {
+                visible_until,
+                decided_at: self.partition.now,
+                groups_by_firing_entry: Vec::new(),
+            });
+            let mut builder =
+                RunBuilder { groups_before: run.groups_by_firing_entry.len(), run, last_fired: None, last_counter: 0 };
             for (success, id) in successes.iter().zip(&mut ids) {
                 let position = success.position;
                 let place = u32::from(position.generation.place_in_entry());
@@ -172,7 +180,7 @@ impl ApplyContext<'_, '_> {
                 };
                 if let Some(links) = links_by_position.remove(&position) {
                     // Lists find the children of a parent by their history rows, so these must end individually.
-                    if (!links.parent.is_empty() || links.children.is_some())
+                    if (!links.parent.is_empty() || links.parent_options.is_some())
                         && self.partition.feature_level >= LEVEL_0_5
                     {
                         // `None`: the hash of the id has not been computed yet.
@@ -181,7 +189,7 @@ impl ApplyContext<'_, '_> {
                     }
                     self.linker().record_end_in_run(lane, &id, *links)?;
                 }
-                let fired = fire_records.firing_of(self.partition.overlay, position)?;
+                let fired = fire_records.entry_that_fired(self.partition.buffered_store, position)?;
                 builder.push(success, &id, fired, successes.len());
                 merged_positions.push(position);
             }
@@ -209,7 +217,7 @@ fn ids_of_successes<'a>(
     let mut ids = read_ids(partition, lane, &successes[..reread_count])?;
     ids.extend(ids_from_leader[reread_count..].iter().map(|id| Some(Cow::Borrowed(*id))));
     // Tests, the simulation and the fuzzers check the shortcut against the rows.
-    let is_checked = injected_bugs::AVAILABLE || cfg!(feature = "fuzzing");
+    let is_checked = injected_bugs::ARE_COMPILED_IN || cfg!(feature = "fuzzing");
     if is_checked && ids != read_ids(partition, lane, successes)? {
         return Err(CommandError::Halt("the ids of a run differ from its rows".into()));
     }
@@ -222,12 +230,12 @@ fn read_ids<'a>(
     successes: &[DecodedSuccess<'_>],
 ) -> Result<Vec<Option<Cow<'a, str>>>, StoreError> {
     let mut ids = vec![None; successes.len()];
-    sparse::visit_triggers(
-        partition.overlay,
+    sparse::visit_triggers_at_positions(
+        partition.buffered_store,
         lane,
         successes.iter().map(|success| success.position),
         |index, _, value| {
-            ids[index] = Some(Cow::Owned(trigger_id(value)?.to_owned()));
+            ids[index] = Some(Cow::Owned(decode_trigger_id(value)?.to_owned()));
             Ok(())
         },
     )?;
@@ -242,10 +250,10 @@ fn read_existing_runs(
 ) -> Result<Vec<ExistingRuns>, StoreError> {
     let ranges: Vec<_> = origins.iter().map(|successes| keys::run_range(lane, successes[0].position)).collect();
     let mut existing_runs = vec![ExistingRuns::default(); origins.len()];
-    sparse::visit_ranges(partition.overlay, &ranges, |index, key, value| {
+    sparse::visit_ranges(partition.buffered_store, &ranges, |index, key, value| {
         let run = Run::decode(value)?;
-        existing_runs[index].places.extend(run.places());
-        if keys::run_fields(key).is_some_and(|(_, _, completing_index)| completing_index == partition.log_index) {
+        existing_runs[index].places.extend(run.places_in_entry());
+        if keys::decode_run_key(key).is_some_and(|(_, _, completing_index)| completing_index == partition.log_index) {
             existing_runs[index].current_entry_run = Some(run);
         }
         Ok(())

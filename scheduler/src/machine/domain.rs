@@ -109,13 +109,13 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
 
     /// Returns the command's current generation number, which is unique in the partition.
     pub fn generation(&self) -> Generation {
-        self.context.partition.generation()
+        self.context.partition.command_generation()
     }
 
     /// Reads a domain row, including the writes of earlier commands.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DomainError> {
         require_domain_key(key)?;
-        Ok(self.context.partition.overlay.get(key)?)
+        Ok(self.context.partition.buffered_store.get(key)?)
     }
 
     /// Visits the domain rows with `from <= key < to`, in order, until the visitor breaks.
@@ -127,27 +127,28 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), DomainError> {
         require_domain_key(from)?;
-        Ok(self.context.partition.overlay.scan(from, to, visit)?)
+        Ok(self.context.partition.buffered_store.scan(from, to, visit)?)
     }
 
     /// Writes a domain row.
     pub fn put(&mut self, key: &[u8], value: Vec<u8>) -> Result<(), DomainError> {
         require_domain_key(key)?;
-        self.context.partition.overlay.put(key, value);
+        self.context.partition.buffered_store.put(key, value);
         Ok(())
     }
 
     /// Deletes a domain row.
     pub fn delete(&mut self, key: &[u8]) -> Result<(), DomainError> {
         require_domain_key(key)?;
-        self.context.partition.overlay.delete(key);
+        self.context.partition.buffered_store.delete(key);
         Ok(())
     }
 
-    /// Adds to a domain counter: a little-endian `i64` that is zero when absent ([`crate::overlay::decode_counter`]).
+    /// Adds to a domain counter: a little-endian `i64` that is zero when absent
+    /// ([`crate::buffered_store::decode_counter`]).
     pub fn add_to_counter(&mut self, key: &[u8], delta: i64) -> Result<(), DomainError> {
         require_domain_key(key)?;
-        self.context.partition.overlay.add_to_counter(key, delta);
+        self.context.partition.buffered_store.add_to_counter(key, delta);
         Ok(())
     }
 
@@ -157,7 +158,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         if self.feature_level() >= LEVEL_0_4 {
             let key = keys::erasure(self.log_index());
             let value = encode_erasure_time(self.now());
-            self.context.partition.overlay.put(&key, value);
+            self.context.partition.buffered_store.put(&key, value);
         }
     }
 

@@ -11,13 +11,13 @@ use bytes::Bytes;
 
 use crate::command::LocalTime;
 use crate::keys::IdHash;
-use crate::record::{IdExtras, IdRecord, PastRequest, StoredReceipt, corrupt};
+use crate::record::{IdExtras, IdRecord, PastRequest, StoredReceipt, corrupt_row_error};
 use crate::reply::{Receipt, Refusal, Reply};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_2;
 
-use super::{ApplyContext, CommandError, REQUEST_WINDOW, invalid};
+use super::{ApplyContext, CommandError, REQUEST_ID_RETENTION, invalid};
 
 /// Maximum number of requests remembered per id. They take about 3 KiB.
 pub(crate) const REMEMBERED_REQUESTS_MAX: usize = 32;
@@ -27,7 +27,7 @@ const REMEMBERED_REQUESTS_MAX_AT_LEVEL_1: usize = 4;
 
 const REQUEST_ID_BYTES: usize = 16;
 
-/// Commands that take a request id, by their number in [`Kind`](crate::command::Kind).
+/// Commands that take a request id, by their number in [`CommandKind`](crate::command::CommandKind).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     /// A Schedule that may replace a trigger.
@@ -51,22 +51,22 @@ pub(crate) struct OriginalReply {
 }
 
 impl OriginalReply {
-    pub fn from_request(past_request: &PastRequest) -> Result<OriginalReply, CommandError> {
-        let stored = past_request.receipt.as_ref().ok_or_else(|| corrupt("id"))?;
-        Ok(OriginalReply { receipt: stored.receipt()?, trigger_existed: past_request.trigger_existed })
+    pub fn from_past_request(past_request: &PastRequest) -> Result<OriginalReply, CommandError> {
+        let stored = past_request.receipt.as_ref().ok_or_else(|| corrupt_row_error("id"))?;
+        Ok(OriginalReply { receipt: stored.to_receipt()?, trigger_existed: past_request.trigger_existed })
     }
 
     /// Returns the reply to a duplicate Schedule.
     pub fn into_schedule_reply(self, local_time: Option<LocalTime>) -> Reply {
         match self.trigger_existed {
-            true => Reply::Existed { receipt: self.receipt, replayed: true, local_time },
+            true => Reply::KeptOrReplaced { receipt: self.receipt, replayed: true, local_time },
             false => Reply::Scheduled { receipt: self.receipt, replayed: true, local_time },
         }
     }
 }
 
 pub(super) fn request_too_old() -> CommandError {
-    Refusal::RequestTooOld { window_ms: REQUEST_WINDOW.as_millis() }.into()
+    Refusal::RequestTooOld { window_ms: REQUEST_ID_RETENTION.as_millis() }.into()
 }
 
 /// Returns the time in a UUIDv7, or `None` for any other request id.
@@ -88,7 +88,7 @@ fn applied_at(past_request: &PastRequest) -> Timestamp {
 
 fn is_past_window(past_request: &PastRequest, now: Timestamp) -> bool {
     let window_start = uuid_time(&past_request.request_id).unwrap_or_else(|| applied_at(past_request));
-    now.since(window_start) > REQUEST_WINDOW
+    now.since(window_start) > REQUEST_ID_RETENTION
 }
 
 /// Returns whether a command with this request id would count as a duplicate for the trigger at `now`.
@@ -117,10 +117,10 @@ pub(super) struct DeduplicationWindow {
 
 impl DeduplicationWindow {
     /// Rejects a request id that is malformed, or so old that its reply may have been forgotten.
-    pub(super) fn validate(&self, request_id: &[u8]) -> Result<(), CommandError> {
+    pub(super) fn reject_malformed_or_too_old(&self, request_id: &[u8]) -> Result<(), CommandError> {
         match uuid_time(request_id) {
             _ if request_id.is_empty() => Ok(()),
-            Some(time) if self.now.since(time) > REQUEST_WINDOW => Err(request_too_old()),
+            Some(time) if self.now.since(time) > REQUEST_ID_RETENTION => Err(request_too_old()),
             Some(_) => Ok(()),
             None if self.feature_level < LEVEL_0_2 => {
                 let expected = "a UUIDv7; others are taken once every node of the cluster runs the newer version";
@@ -165,7 +165,7 @@ impl DeduplicationWindow {
         if past_request.kind != kind as u32 || past_request.fingerprint != fingerprint {
             return Err(invalid("request_id", "one that no other command has used"));
         }
-        OriginalReply::from_request(past_request).map(Some)
+        OriginalReply::from_past_request(past_request).map(Some)
     }
 
     /// Stores the reply to a request, evicting the oldest one if necessary.
@@ -210,12 +210,12 @@ impl ApplyContext<'_, '_> {
             return Ok(());
         }
         let (receipt, trigger_existed) = match reply {
-            Reply::Existed { receipt, .. } => (receipt, true),
+            Reply::KeptOrReplaced { receipt, .. } => (receipt, true),
             // `Moved` is the reply to Reschedule, RunNow, Requeue and RetryNow.
             Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => (receipt, false),
             other => return Err(CommandError::Halt(format!("{other:?} is not a reply about one trigger"))),
         };
-        let mut record = IdRecord::load(self.partition.overlay, hash)?.ok_or_else(|| corrupt("id"))?;
+        let mut record = IdRecord::load(self.partition.buffered_store, hash)?.ok_or_else(|| corrupt_row_error("id"))?;
         self.deduplication_window.remember(&mut record.extras, request_id, kind, receipt);
         if let Some(newest) = record.extras.recent_requests.last_mut() {
             newest.fingerprint = fingerprint;

@@ -6,7 +6,7 @@ use crate::injected_bugs::{self, Bug};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::read;
-use crate::record::{LaneMarks, encode_release};
+use crate::record::{LaneMarks, encode_released_range};
 use crate::reply::{FiringEntry, Reply};
 use crate::upgrade::LEVEL_0_4;
 
@@ -22,7 +22,7 @@ pub(super) fn require_lane(
     number: u32,
 ) -> Result<(LaneId, LaneMarks), CommandError> {
     let lane = LaneId::from_number(number).filter(|lane| partition.topics.topic(lane.topic()).is_some());
-    let lane = lane.filter(|lane| partition.feature_level >= LEVEL_0_4 || !lane.class().needs_level_0_4());
+    let lane = lane.filter(|lane| partition.feature_level >= LEVEL_0_4 || !lane.class().needs_feature_level_4());
     let lane = lane.filter(|lane| lane.class() != Class::Blocked);
     let lane = lane.ok_or_else(|| invalid("lane", "of a topic of this partition"))?;
     Ok((lane, partition.topics.lane_marks(lane)))
@@ -44,13 +44,19 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
         return Err(invalid("due", "not after the watermark"));
     }
     let must_check = !injected_bugs::is_enabled(Bug::RaisesFloorTooFar);
-    if must_check && !read::all_ended(partition.overlay, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
+    if must_check && !read::all_completed_in_runs(partition.buffered_store, lane, marks.floor, floor, FLOOR_ROWS_MAX)? {
         return Err(invalid("due", "behind at most 100,000 rows, all of them ended"));
     }
-    partition.overlay.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
+    partition.buffered_store.delete_range(&keys::trigger(lane, marks.floor), &keys::trigger(lane, floor));
     // Also delete the rows that `record_release` wrote for these positions.
-    if read::has_key_between(partition.overlay, &keys::release(lane, Position::MIN), &keys::release(lane, floor))? {
-        partition.overlay.delete_range(&keys::release(lane, Position::MIN), &keys::release(lane, floor));
+    if read::has_key_between(
+        partition.buffered_store,
+        &keys::released_range(lane, Position::MIN),
+        &keys::released_range(lane, floor),
+    )? {
+        partition
+            .buffered_store
+            .delete_range(&keys::released_range(lane, Position::MIN), &keys::released_range(lane, floor));
     }
     partition.set_lane_marks(lane, LaneMarks { floor, ..marks });
     Ok(Reply::Done)
@@ -59,7 +65,7 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
 /// Removes completed rows that lie between unfinished ones. Their outcomes stay in their runs.
 ///
 /// Every range delete slows down later scans, so it removes only sequences of at least `consecutive_rows_min` rows.
-pub(super) fn clear_completed(
+pub(super) fn clear_completed_above_floor(
     partition: &mut PartitionWriter<'_, '_>,
     command: ClearCompleted,
 ) -> Result<Reply, CommandError> {
@@ -72,24 +78,27 @@ pub(super) fn clear_completed(
     if to > partition.current_position() {
         return Err(invalid("due", "not after the watermark"));
     }
-    let rows = read::positions_between(partition.overlay, lane, from, to, FLOOR_ROWS_MAX)?;
-    let rows = rows.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
-    let is_completed = read::completed_in_runs(partition.overlay, lane, &rows)?;
+    let positions_if_within_limit = read::positions_between(partition.buffered_store, lane, from, to, FLOOR_ROWS_MAX)?;
+    let rows = positions_if_within_limit.ok_or_else(|| invalid("due", "behind at most 100,000 rows"))?;
+    let is_completed = read::completed_in_run_flags(partition.buffered_store, lane, &rows)?;
     let rows: Vec<_> = rows.into_iter().zip(is_completed).collect();
     for stretch in rows.chunk_by(|(_, is_completed), (_, next)| is_completed == next) {
         let (first, is_completed) = stretch[0];
         let (last, _) = stretch[stretch.len() - 1];
         if is_completed && stretch.len() >= command.consecutive_rows_min as usize {
-            partition.overlay.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
+            partition.buffered_store.delete_range(&keys::trigger(lane, first), &keys::trigger(lane, last.next()));
             // The cache tracks how far due rows have been removed from each lane.
-            partition.cache.record_removal(lane, last.next());
+            partition.cache.record_removal_before(lane, last.next());
         }
     }
     Ok(Reply::Done)
 }
 
 /// Lets a rate-limited lane fire up to a position.
-pub(super) fn release_lane(partition: &mut PartitionWriter<'_, '_>, command: Release) -> Result<Reply, CommandError> {
+pub(super) fn advance_released_mark(
+    partition: &mut PartitionWriter<'_, '_>,
+    command: Release,
+) -> Result<Reply, CommandError> {
     let (lane, marks) = require_lane(partition, command.lane)?;
     let topic = partition.topic_of(lane)?;
     let old_mark = marks.released.filter(|_| topic.settings.rate_milli_per_second > 0 && !topic.is_paused());
@@ -116,7 +125,7 @@ pub(super) fn record_release(
     // Rows in a retry lane store their first firing themselves.
     if !lane.class().is_retry() {
         let fired = FiringEntry { time: partition.now, index: partition.log_index };
-        partition.overlay.put(&keys::release(lane, new_mark), encode_release(old_mark, fired));
+        partition.buffered_store.put(&keys::released_range(lane, new_mark), encode_released_range(old_mark, fired));
         partition.cache.mark_may_have_releases(lane);
     }
 }

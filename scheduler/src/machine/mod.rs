@@ -26,23 +26,23 @@ mod writer;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::command::{Cancel, Command, DeliveryRef, Kind, Reschedule, RunNow};
+use crate::command::{Cancel, Command, CommandKind, DeliveryRef, Reschedule, RunNow};
 use crate::injected_bugs;
 use crate::keys::{self, IdHash};
 use crate::lane::Generation;
 use crate::overlay::Overlay;
 use crate::read::erasure;
 use crate::record::{Meta, encode_erasure_time, encode_fire_record};
-use crate::reply::{Effect, FiringEntry, Outcome, Refusal, Reply};
+use crate::reply::{Effect, FiringEntry, Refusal, Reply, TriggerStatus};
 use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::{Delay, Timestamp};
-use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, max_supported_level, simulates_next_release};
+use crate::upgrade::{LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, is_acting_as_next_release, max_supported_level};
 
 use context::ApplyContext;
 use domain::{Domain, DomainContext, DomainError, NoDomain};
-use lanes::{clear_completed, raise_floor, release_lane};
+use lanes::{advance_released_mark, clear_completed_above_floor, raise_floor};
 use topics::delete::delete_topic;
 use topics::settings::{set_namespace, set_pause, set_topic};
 use topics::share::set_share;
@@ -54,11 +54,12 @@ pub use crate::upgrade::FEATURE_LEVEL;
 pub use idempotency::remembers_request;
 pub(crate) use topics::limits::topic_numbers_max;
 pub use topics::limits::{
-    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX, check_new_topic,
+    NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX,
+    check_limits_for_new_topic,
 };
 
 /// How long the reply to a request id is remembered, counted from the time in the id.
-pub const REQUEST_WINDOW: Delay = Delay::from_days(1);
+pub const REQUEST_ID_RETENTION: Delay = Delay::from_days(1);
 
 /// How often a trigger can be postponed without using an attempt.
 pub const SNOOZES_MAX: u32 = 1_000;
@@ -80,7 +81,7 @@ pub struct Machine<D: Domain = NoDomain> {
 
 /// The result of applying one entry, apart from the writes in the overlay.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Applied {
+pub struct ApplyOutput {
     pub index: u64,
     pub watermark: Timestamp,
     /// The feature level in force after the entry.
@@ -219,11 +220,11 @@ impl<D: Domain> Machine<D> {
     /// The overlay must show the rows as the previous entry left them. It may still hold the writes of earlier entries.
     ///
     /// Returns [`Halt`] if the entry or a row cannot be interpreted, or if the entry's index or time goes backwards.
-    pub fn apply(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, Halt> {
+    pub fn apply(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<ApplyOutput, Halt> {
         self.apply_entry(index, entry, overlay).map_err(|reason| Halt { index, reason })
     }
 
-    fn apply_entry(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<Applied, String> {
+    fn apply_entry(&mut self, index: u64, entry: Bytes, overlay: &mut Overlay<'_>) -> Result<ApplyOutput, String> {
         let entry = RawEntry::decode(entry).map_err(undecodable)?;
         let commands = decode_commands(&entry)?;
         let old_watermark = self.meta.watermark();
@@ -244,8 +245,8 @@ impl<D: Domain> Machine<D> {
 
         self.topics.commit();
         overlay.put(&keys::meta(), self.meta.to_value());
-        let has_unfinished_work = self.meta.sweep.is_some() || self.meta.follow_ups_end > 0;
-        Ok(Applied { index, watermark: now, feature_level: level, replies, effects, has_unfinished_work })
+        let has_unfinished_work = self.meta.sweep.is_some() || self.meta.stored_follow_ups_end > 0;
+        Ok(ApplyOutput { index, watermark: now, feature_level: level, replies, effects, has_unfinished_work })
     }
 
     /// Advances the applied index, the watermark and the feature level to those of an entry. This fires what is due.
@@ -263,14 +264,14 @@ impl<D: Domain> Machine<D> {
         if now > old_meta.watermark() || old_meta.applied_index == 0 {
             // A fire record maps a time to the entry that advanced the watermark to it.
             overlay.put(&keys::fire_record(now), encode_fire_record(index));
-            self.cache.record_firing(FiringEntry { time: now, index });
+            self.cache.add_fire_record(FiringEntry { time: now, index });
         }
         // Nodes scrub their files after each recorded erasure of personal data. Lower levels did not record erasures,
         // so the entry that reaches level 4 counts as one.
-        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::may_have_happened(&*overlay)? {
+        if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::has_business_rows(&*overlay)? {
             overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
-        if simulates_next_release() {
+        if is_acting_as_next_release() {
             apply_test_level(self.feature_level(), index, overlay);
         }
         Ok(())
@@ -295,11 +296,11 @@ impl<D: Domain> Machine<D> {
         if now < watermark || now >= TIME_END {
             return Err(format!("entry has time {now}, the watermark is at {watermark}"));
         }
-        if entry.commands.len() > Generation::COMMANDS_PER_ENTRY_MAX {
+        if entry.commands.len() > Generation::GENERATIONS_PER_ENTRY_MAX {
             return Err(format!(
                 "entry has {} commands, but the limit is {}",
                 entry.commands.len(),
-                Generation::COMMANDS_PER_ENTRY_MAX
+                Generation::GENERATIONS_PER_ENTRY_MAX
             ));
         }
         Ok(now)
@@ -392,18 +393,18 @@ fn prefetch(
 /// Appends the domain keys that a command will read, and returns the hash of its id if it is of a common kind.
 fn collect_expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec<Vec<u8>>) -> Option<IdHash> {
     Some(match command.kind.as_ref()? {
-        Kind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
-        Kind::Cancel(Cancel { namespace, id, .. })
-        | Kind::Reschedule(Reschedule { namespace, id, .. })
-        | Kind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
-        Kind::Complete(complete) => {
+        CommandKind::Schedule(schedule) => IdHash::of(&schedule.namespace, &schedule.id),
+        CommandKind::Cancel(Cancel { namespace, id, .. })
+        | CommandKind::Reschedule(Reschedule { namespace, id, .. })
+        | CommandKind::RunNow(RunNow { namespace, id, .. }) => IdHash::of(namespace, id),
+        CommandKind::Complete(complete) => {
             let report = complete.delivery.as_ref()?;
             if !complete.business_command.is_empty() {
                 domain.visit_keys_to_prefetch(&report.namespace, &complete.business_command, &mut |key| keys.push(key));
             }
             IdHash::of(&report.namespace, &report.id)
         }
-        Kind::Business(business) => {
+        CommandKind::Business(business) => {
             domain.visit_keys_to_prefetch(&business.namespace, &business.body, &mut |key| keys.push(key));
             return None;
         }
@@ -415,26 +416,26 @@ fn collect_expected_reads(domain: &dyn Domain, command: &Command, keys: &mut Vec
 fn apply_command(
     domain: &dyn Domain,
     context: &mut ApplyContext<'_, '_>,
-    kind: Kind,
+    kind: CommandKind,
     hash: Option<IdHash>,
 ) -> Result<Reply, CommandError> {
     match kind {
-        Kind::Schedule(command) => {
+        CommandKind::Schedule(command) => {
             let hash = hash.unwrap_or_else(|| IdHash::of(&command.namespace, &command.id));
             context.schedule(command, hash)
         }
-        Kind::Cancel(command) => context.cancel(command),
-        Kind::Reschedule(command) => context.reschedule(command),
-        Kind::RunNow(command) => context.run_now(command),
-        Kind::Complete(command) => {
+        CommandKind::Cancel(command) => context.cancel(command),
+        CommandKind::Reschedule(command) => context.reschedule(command),
+        CommandKind::RunNow(command) => context.run_now(command),
+        CommandKind::Complete(command) => {
             let namespace = command.delivery.as_ref().map(|report| report.namespace.clone());
             let business = command.business_command.clone();
             let reply = context.complete(command, hash)?;
-            // `Decided` means that this command completed the trigger, so a duplicate does not run the business command
-            // again.
+            // `OutcomeDecided` means that this command completed the trigger, so a duplicate does not run the business
+            // command again.
             if let Some(namespace) = namespace
                 && !business.is_empty()
-                && matches!(reply, Reply::Decided(_))
+                && matches!(reply, Reply::OutcomeDecided(_))
             {
                 domain
                     .apply_without_reply(&mut DomainContext::new(context), &namespace, &business)
@@ -442,66 +443,68 @@ fn apply_command(
             }
             Ok(reply)
         }
-        Kind::Retry(command) => {
+        CommandKind::Retry(command) => {
             let namespace_and_id = reported_trigger(command.delivery.as_ref());
             let reply = context.retry(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::Fail(command) => {
+        CommandKind::Fail(command) => {
             let namespace_and_id = reported_trigger(command.delivery.as_ref());
             let reply = context.fail(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::CompleteRun(command) => context.complete_run(&command),
-        Kind::Release(command) => release_lane(context.partition, command),
-        Kind::SkipLate(command) => {
+        CommandKind::CompleteRun(command) => context.complete_run(&command),
+        CommandKind::Release(command) => advance_released_mark(context.partition, command),
+        CommandKind::SkipLate(command) => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip_late(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::SetTopic(command) => set_topic(context.partition, command),
-        Kind::Requeue(command) => context.requeue(command),
-        Kind::Drop(command) => context.drop_dead_letter(command),
-        Kind::RaiseFloor(command) => raise_floor(context.partition, command),
-        Kind::ClearCompleted(command) if context.partition.feature_level >= LEVEL_0_2 => {
-            clear_completed(context.partition, command)
+        CommandKind::SetTopic(command) => set_topic(context.partition, command),
+        CommandKind::Requeue(command) => context.requeue(command),
+        CommandKind::Drop(command) => context.drop_dead_letter(command),
+        CommandKind::RaiseFloor(command) => raise_floor(context.partition, command),
+        CommandKind::ClearCompleted(command) if context.partition.feature_level >= LEVEL_0_2 => {
+            clear_completed_above_floor(context.partition, command)
         }
-        Kind::SetNamespace(command) if context.partition.feature_level >= LEVEL_0_2 => {
+        CommandKind::SetNamespace(command) if context.partition.feature_level >= LEVEL_0_2 => {
             set_namespace(context.partition, command)
         }
         // An operator dead-letters a trigger that is due in a paused topic.
-        Kind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
+        CommandKind::Skip(command) if context.partition.feature_level >= LEVEL_0_2 => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip(command)?;
             notify_if_dead_lettered(domain, context, namespace_and_id, reply)
         }
-        Kind::Transact(command) if context.partition.feature_level >= LEVEL_0_2 => context.transact(command),
-        Kind::Abort(command) if context.partition.feature_level >= LEVEL_0_3 => context.abort(command),
-        Kind::RetryNow(command) if context.partition.feature_level >= LEVEL_0_3 => context.retry_now(command),
-        Kind::SetShare(command) if context.partition.feature_level >= LEVEL_0_3 => {
+        CommandKind::Transact(command) if context.partition.feature_level >= LEVEL_0_2 => context.transact(command),
+        CommandKind::Abort(command) if context.partition.feature_level >= LEVEL_0_3 => context.abort(command),
+        CommandKind::RetryNow(command) if context.partition.feature_level >= LEVEL_0_3 => context.retry_now(command),
+        CommandKind::SetShare(command) if context.partition.feature_level >= LEVEL_0_3 => {
             set_share(context.partition, command)
         }
-        Kind::SetPause(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::SetPause(command) if context.partition.feature_level >= LEVEL_0_4 => {
             set_pause(context.partition, &command)
         }
-        Kind::DeleteTopic(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::DeleteTopic(command) if context.partition.feature_level >= LEVEL_0_4 => {
             delete_topic(context.partition, &command)
         }
-        Kind::CloseChildren(command) if context.partition.feature_level >= LEVEL_0_4 => {
+        CommandKind::CloseChildren(command) if context.partition.feature_level >= LEVEL_0_4 => {
             context.close_children(&command)
         }
         // Halt, as a build that supports only this level would.
-        Kind::ClearCompleted(_)
-        | Kind::SetNamespace(_)
-        | Kind::Skip(_)
-        | Kind::Transact(_)
-        | Kind::Abort(_)
-        | Kind::RetryNow(_)
-        | Kind::SetShare(_)
-        | Kind::SetPause(_)
-        | Kind::DeleteTopic(_)
-        | Kind::CloseChildren(_) => Err(CommandError::Halt("this kind of command needs a higher feature level".into())),
-        Kind::Business(command) => {
+        CommandKind::ClearCompleted(_)
+        | CommandKind::SetNamespace(_)
+        | CommandKind::Skip(_)
+        | CommandKind::Transact(_)
+        | CommandKind::Abort(_)
+        | CommandKind::RetryNow(_)
+        | CommandKind::SetShare(_)
+        | CommandKind::SetPause(_)
+        | CommandKind::DeleteTopic(_)
+        | CommandKind::CloseChildren(_) => {
+            Err(CommandError::Halt("this kind of command needs a higher feature level".into()))
+        }
+        CommandKind::Business(command) => {
             let body = domain
                 .apply(&mut DomainContext::new(context), &command.namespace, &command.body)
                 .map_err(from_domain_error)?;
@@ -523,11 +526,12 @@ fn notify_if_dead_lettered(
     reply: Reply,
 ) -> Result<Reply, CommandError> {
     let receipt = match &reply {
-        // In both replies, this command set the outcome: `Decided` answers Retry and Fail, and `Ended` the skips.
-        Reply::Decided(receipt) | Reply::Ended(receipt) => receipt,
+        // In both replies, this command set the outcome: `OutcomeDecided` answers Retry and Fail, and `Ended` the
+        // skips.
+        Reply::OutcomeDecided(receipt) | Reply::Ended(receipt) => receipt,
         _ => return Ok(reply),
     };
-    if let (Some((namespace, id)), Outcome::DeadLettered) = (namespace_and_id, receipt.outcome) {
+    if let (Some((namespace, id)), TriggerStatus::DeadLettered) = (namespace_and_id, receipt.outcome) {
         domain.on_dead_letter(&mut DomainContext::new(context), &namespace, &id).map_err(|error| match error {
             DomainError::Refused(_) => CommandError::Halt(format!("a business domain rejected the dead letter {id}")),
             DomainError::Halt(reason) => CommandError::Halt(reason),

@@ -9,15 +9,15 @@ use std::ops::ControlFlow;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
-use crate::record::{IdRecord, LaneMarks, Meta, Stage, SweepProgress, corrupt, run_visible_until};
+use crate::record::{IdRecord, LaneMarks, Meta, Stage, SweepProgress, corrupt_row_error, run_visible_until};
 use crate::store::{StoreError, break_if, first_row, try_scan};
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_2;
 
 use super::PartitionWriter;
 use super::campaigns::sweep_campaigns;
-use super::prune::prune_fire_records;
-use super::topics::numbers::update_idle_flag;
+use super::prune::prune_fire_records_between_triggers;
+use super::topics::numbers::update_idle_and_deleted_flags;
 
 /// Number of rows scanned per entry, roughly a millisecond of work.
 const ROWS_PER_ENTRY: usize = 4_096;
@@ -39,14 +39,15 @@ pub(super) fn continue_sweep(
     old_watermark: Timestamp,
     command_count: usize,
 ) -> Result<(), StoreError> {
-    let old_minute = keys::minute_of(old_watermark);
-    let minute = keys::minute_of(partition.now);
+    let old_minute = keys::start_of_minute(old_watermark);
+    let minute = keys::start_of_minute(partition.now);
     if minute > old_minute {
         let first_lane = LaneId::default();
-        partition
-            .overlay
-            .delete_range(&keys::minute_counter(old_minute, first_lane), &keys::minute_counter(minute, first_lane));
-        partition.cache.refresh_topics(partition.overlay)?;
+        partition.buffered_store.delete_range(
+            &keys::due_in_minute_counter(old_minute, first_lane),
+            &keys::due_in_minute_counter(minute, first_lane),
+        );
+        partition.cache.prune_link_and_campaign_topics(partition.buffered_store)?;
         meta.sweep.get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_ms: partition.now.as_millis() });
     }
     let Some(sweep) = &mut meta.sweep else { return Ok(()) };
@@ -56,11 +57,11 @@ pub(super) fn continue_sweep(
     let lanes_done = sweep_lanes(partition, sweep)?;
     if lanes_done && ids_done && campaigns_done {
         let oldest_due = Timestamp::from_millis(sweep.oldest_due_ms);
-        partition.overlay.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
+        partition.buffered_store.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
         meta.sweep = None;
         if partition.feature_level >= LEVEL_0_2 {
             let from = oldest_due.max(Timestamp::from_millis(meta.prune_from_ms));
-            meta.prune_from_ms = prune_fire_records(partition, from)?.as_millis();
+            meta.prune_from_ms = prune_fire_records_between_triggers(partition, from)?.as_millis();
         }
     }
     Ok(())
@@ -70,26 +71,26 @@ pub(super) fn continue_sweep(
 /// left.
 fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_ids: Vec<(Timestamp, IdHash, Vec<u8>)> = Vec::new();
-    let end = keys::expiry(partition.now.next(), IdHash([0; 16]));
-    try_scan(partition.overlay, &[keys::EXPIRY], &end, |key, value| {
+    let end = keys::expiry(partition.now.next_millisecond(), IdHash([0; 16]));
+    try_scan(partition.buffered_store, &[keys::EXPIRY], &end, |key, value| {
         // Errors call an expiry row "ended".
-        let (visible_until, hash) = keys::expiry_fields(key).ok_or_else(|| corrupt("ended"))?;
+        let (visible_until, hash) = keys::expiry_fields(key).ok_or_else(|| corrupt_row_error("ended"))?;
         expired_ids.push((visible_until, hash, value.to_vec()));
         Ok(break_if(expired_ids.len() == max))
     })?;
     let is_finished = expired_ids.len() < max;
-    for (visible_until, hash, history_key) in expired_ids {
-        partition.overlay.delete(&keys::expiry(visible_until, hash));
+    for (visible_until, hash, ended_index_key) in expired_ids {
+        partition.buffered_store.delete(&keys::expiry(visible_until, hash));
         // The expiry row may hold the key of a history row, by which lists find the ended trigger.
-        if history_key.first() == Some(&keys::HISTORY) {
-            partition.overlay.delete(&history_key);
+        if ended_index_key.first() == Some(&keys::INDIVIDUALLY_ENDED_INDEX) {
+            partition.buffered_store.delete(&ended_index_key);
         }
         // The id may have been reused since.
-        if let Some(record) = IdRecord::load(partition.overlay, hash)?
+        if let Some(record) = IdRecord::load(partition.buffered_store, hash)?
             && record.stage == Stage::Ended
             && record.visible_until == visible_until
         {
-            partition.overlay.delete(&keys::id(hash));
+            partition.buffered_store.delete(&keys::id(hash));
         }
     }
     Ok(is_finished)
@@ -106,9 +107,9 @@ fn sweep_lanes(partition: &mut PartitionWriter<'_, '_>, sweep: &mut SweepProgres
         // Once for each topic, at its first lane: if topic numbers are scarce, flag an empty topic as idle (and from
         // feature level 4 as deleted), so that its number can be reused. The call returns the number of its seeks.
         if lane.class() == Class::High {
-            budget = budget.saturating_sub(update_idle_flag(partition, lane.topic())? * SEEK_COST);
+            budget = budget.saturating_sub(update_idle_and_deleted_flags(partition, lane.topic())? * SEEK_COST);
         }
-        if let Some(due) = first_due(partition, lane, Timestamp::MIN)? {
+        if let Some(due) = first_due_time_from(partition, lane, Timestamp::MIN)? {
             sweep.oldest_due_ms = sweep.oldest_due_ms.min(due.as_millis());
         }
         if !sweep_runs(partition, lane, &mut budget)? {
@@ -132,14 +133,16 @@ fn current_sweep_lane(partition: &PartitionWriter<'_, '_>, sweep: &mut SweepProg
 }
 
 /// Returns the earliest due time in a lane that is `from` or later.
-pub(super) fn first_due(
+pub(super) fn first_due_time_from(
     partition: &PartitionWriter<'_, '_>,
     lane: LaneId,
     from: Timestamp,
 ) -> Result<Option<Timestamp>, StoreError> {
-    let from = keys::trigger(lane, partition.topics.lane_marks(lane).floor.max(Position::start_of(from)));
+    let from = keys::trigger(lane, partition.topics.lane_marks(lane).floor.max(Position::first_possible_at(from)));
     let first =
-        first_row(partition.overlay, &from, &keys::lane_end(keys::TRIGGER, lane), |key, _| Ok(keys::position_of(key)))?;
+        first_row(partition.buffered_store, &from, &keys::first_key_after_lane(keys::TRIGGER, lane), |key, _| {
+            Ok(keys::position_of(key))
+        })?;
     Ok(first.flatten().map(|position| position.due))
 }
 
@@ -151,16 +154,16 @@ fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mu
     let marks = partition.topics.lane_marks(lane);
     // A run that spans the floor is kept whole.
     let end = Position { due: marks.floor.due, generation: Generation::new(marks.floor.generation.log_index(), 0) };
-    if end <= marks.forgotten {
+    if end <= marks.retention_floor {
         return Ok(true);
     }
     let mut expired_runs = 0;
     let mut stopped_at = None;
     let mut is_finished = true;
-    let from = keys::first_run_key_for(lane, marks.forgotten);
+    let from = keys::first_run_key_for(lane, marks.retention_floor);
     let to = keys::first_run_key_for(lane, end);
-    try_scan(partition.overlay, &from, &to, |key, value| {
-        let (due, scheduling_index, _) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+    try_scan(partition.buffered_store, &from, &to, |key, value| {
+        let (due, scheduling_index, _) = keys::decode_run_key(key).ok_or_else(|| corrupt_row_error("run"))?;
         let is_budget_spent = *budget == 0;
         if run_visible_until(value)? > partition.now || is_budget_spent {
             stopped_at = Some(Position { due, generation: Generation::new(scheduling_index, 0) });
@@ -172,11 +175,11 @@ fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mu
         Ok(ControlFlow::Continue(()))
     })?;
     let forgotten = stopped_at.unwrap_or(end);
-    if forgotten > marks.forgotten {
+    if forgotten > marks.retention_floor {
         if expired_runs > 0 {
-            partition.overlay.delete_range(&from, &keys::first_run_key_for(lane, forgotten));
+            partition.buffered_store.delete_range(&from, &keys::first_run_key_for(lane, forgotten));
         }
-        partition.set_lane_marks(lane, LaneMarks { forgotten, ..marks });
+        partition.set_lane_marks(lane, LaneMarks { retention_floor: forgotten, ..marks });
     }
     Ok(is_finished)
 }

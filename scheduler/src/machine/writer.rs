@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::overlay::{self, Overlay};
-use crate::record::{FirstVersion, IdRecord, LaneMarks, Topic, Trigger, corrupt, encode_trigger};
+use crate::record::{FirstVersion, IdRecord, LaneMarks, Topic, Trigger, corrupt_row_error, encode_trigger};
 use crate::reply::{Effect, Receipt, Refusal};
 use crate::state::cache::ApplyCache;
 use crate::state::topics::Topics;
@@ -21,7 +21,7 @@ use super::CommandError;
 /// A partition's rows and their in-memory copies, with the time and index of the entry that changes them.
 pub(crate) struct PartitionWriter<'s, 'o> {
     /// The store, with the buffered writes on top.
-    pub overlay: &'s mut Overlay<'o>,
+    pub buffered_store: &'s mut Overlay<'o>,
     pub topics: &'s mut Topics,
     pub cache: &'s mut ApplyCache,
     /// The time of the entry, which is the new watermark.
@@ -39,7 +39,7 @@ pub(crate) struct PartitionWriter<'s, 'o> {
 
 /// The state to restore if a command is rejected.
 pub(crate) struct Savepoint {
-    overlay: overlay::Savepoint,
+    buffered_store: overlay::Savepoint,
     /// The result of `Topics::savepoint`.
     topics: usize,
     effect_count: usize,
@@ -47,7 +47,7 @@ pub(crate) struct Savepoint {
 }
 
 /// The result of looking up an id: its row, and the present state of its trigger.
-pub(crate) struct IdLookup {
+pub(crate) struct IdRecordWithState {
     pub hash: IdHash,
     pub record: IdRecord,
     pub state: TriggerState,
@@ -64,7 +64,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         feature_level: u32,
     ) -> Self {
         PartitionWriter {
-            overlay,
+            buffered_store: overlay,
             topics,
             cache,
             now,
@@ -86,7 +86,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Moves to a new generation, for a further trigger of the same command. Returns false if the entry has none left.
     pub(crate) fn try_advance_generation(&mut self) -> bool {
-        let has_room = self.next_place + self.commands_left < Generation::COMMANDS_PER_ENTRY_MAX;
+        let has_room = self.next_place + self.commands_left < Generation::GENERATIONS_PER_ENTRY_MAX;
         if has_room {
             self.place_in_entry = self.next_place;
             self.next_place += 1;
@@ -95,19 +95,19 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     }
 
     /// Returns the generation that this command creates.
-    pub(crate) fn generation(&self) -> Generation {
+    pub(crate) fn command_generation(&self) -> Generation {
         Generation::new(self.log_index, self.place_in_entry)
     }
 
     /// Returns the position of a trigger that this command would create, due now. It is after every trigger that was
     /// due so far.
     pub(super) fn current_position(&self) -> Position {
-        Position { due: self.now, generation: self.generation() }
+        Position { due: self.now, generation: self.command_generation() }
     }
 
     pub(super) fn savepoint(&mut self) -> Savepoint {
         Savepoint {
-            overlay: self.overlay.savepoint(),
+            buffered_store: self.buffered_store.savepoint(),
             topics: self.topics.savepoint(),
             effect_count: self.effects.len(),
             next_place: self.next_place,
@@ -115,7 +115,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     }
 
     pub(super) fn rollback(&mut self, savepoint: Savepoint) {
-        self.overlay.rollback(savepoint.overlay);
+        self.buffered_store.rollback(savepoint.buffered_store);
         self.topics.rollback(savepoint.topics);
         self.effects.truncate(savepoint.effect_count);
         self.next_place = savepoint.next_place;
@@ -123,7 +123,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Keeps the changes since the savepoint.
     pub(super) fn release_savepoint(&mut self, savepoint: Savepoint) {
-        self.overlay.release_savepoint(savepoint.overlay);
+        self.buffered_store.release_savepoint(savepoint.buffered_store);
     }
 
     pub(crate) fn push_effect(&mut self, effect: Effect) {
@@ -140,30 +140,30 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Returns the topic of a lane that a row refers to. A missing topic means corruption.
     pub(super) fn topic_of(&self, lane: LaneId) -> Result<&Topic, StoreError> {
-        self.topics.topic(lane.topic()).ok_or_else(|| corrupt("topic"))
+        self.topics.topic(lane.topic()).ok_or_else(|| corrupt_row_error("topic"))
     }
 
     pub(super) fn set_lane_marks(&mut self, lane: LaneId, marks: LaneMarks) {
-        self.overlay.put(&keys::lane(lane), marks.encode());
+        self.buffered_store.put(&keys::lane(lane), marks.encode());
         self.topics.change(lane.topic(), |topic| topic.lane_marks[lane.class() as usize] = marks);
         self.push_effect(Effect::LaneChanged { lane });
     }
 
     /// Returns an id's row and its trigger's state, or `None` if the id does not exist or its retention has passed.
-    pub(super) fn look_up_id(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
+    pub(super) fn look_up_id(&self, hash: IdHash) -> Result<Option<IdRecordWithState>, StoreError> {
         if self.cache.id_filter.is_certainly_unused(hash) {
             return Ok(None);
         }
-        self.decode_lookup(hash, self.overlay.get(&keys::id(hash))?)
+        self.decode_lookup(hash, self.buffered_store.get(&keys::id(hash))?)
     }
 
     /// Like [`look_up_id`](Self::look_up_id), for an id that cannot have been used before this entry. It reads only the
     /// overlay.
-    pub(super) fn look_up_id_in_overlay(&self, hash: IdHash) -> Result<Option<IdLookup>, StoreError> {
-        self.decode_lookup(hash, self.overlay.buffered_value(&keys::id(hash)))
+    pub(super) fn look_up_id_in_overlay(&self, hash: IdHash) -> Result<Option<IdRecordWithState>, StoreError> {
+        self.decode_lookup(hash, self.buffered_store.buffered_value(&keys::id(hash)))
     }
 
-    fn decode_lookup(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<IdLookup>, StoreError> {
+    fn decode_lookup(&self, hash: IdHash, value: Option<Bytes>) -> Result<Option<IdRecordWithState>, StoreError> {
         let Some(value) = value else { return Ok(None) };
         let record = IdRecord::decode(&value)?;
         let partition = PartitionState {
@@ -171,12 +171,12 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             lane_marks: self.topics.lane_marks(record.lane),
             cache: Some(self.cache),
         };
-        let state = trigger_state::state_of(self.overlay, partition, &record)?;
-        Ok(state.map(|state| IdLookup { hash, record, state }))
+        let state = trigger_state::state_if_retained(self.buffered_store, partition, &record)?;
+        Ok(state.map(|state| IdRecordWithState { hash, record, state }))
     }
 
     /// Returns the trigger with this id, or rejects the command with `NotFound`.
-    pub(super) fn require_trigger(&self, namespace: &str, id: &str) -> Result<IdLookup, CommandError> {
+    pub(super) fn require_trigger(&self, namespace: &str, id: &str) -> Result<IdRecordWithState, CommandError> {
         self.look_up_id(IdHash::of(namespace, id))?.ok_or_else(|| Refusal::NotFound.into())
     }
 
@@ -191,13 +191,13 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         Ok(self.look_up_id(IdHash::of(namespace, id))?.is_some_and(|lookup| matches!(lookup.state, TriggerState::Dead)))
     }
 
-    pub(super) fn current_receipt(&self, lookup: &IdLookup) -> Result<Receipt, StoreError> {
-        trigger_state::current_receipt(self.overlay, &lookup.record, &lookup.state)
+    pub(super) fn current_receipt(&self, lookup: &IdRecordWithState) -> Result<Receipt, StoreError> {
+        trigger_state::current_receipt(self.buffered_store, &lookup.record, &lookup.state)
     }
 
     /// Reads the id and the content of the trigger that an id row points to.
     pub(super) fn read_trigger(&self, record: &IdRecord) -> Result<(String, Trigger), StoreError> {
-        trigger_state::read_row(self.overlay, record.lane, record.position)
+        trigger_state::read_row(self.buffered_store, record.lane, record.position)
     }
 
     /// Inserts a trigger's row into a lane, and updates the counters.
@@ -207,24 +207,26 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     /// Like [`insert_trigger_row`](Self::insert_trigger_row), for a row that is already encoded.
     pub(super) fn insert_encoded_trigger_row(&mut self, lane: LaneId, position: Position, row: Vec<u8>) {
-        self.overlay.put(&keys::trigger(lane, position), row);
-        self.overlay.add_to_counter(&keys::unfinished_counter(lane), 1);
+        self.buffered_store.put(&keys::trigger(lane, position), row);
+        self.buffered_store.add_to_counter(&keys::unfinished_counter(lane), 1);
         if position.due > self.now && lane.class() != Class::Dead {
-            self.overlay.add_to_counter(&keys::minute_counter(keys::minute_of(position.due), lane), 1);
+            self.buffered_store
+                .add_to_counter(&keys::due_in_minute_counter(keys::start_of_minute(position.due), lane), 1);
         }
         self.push_effect(Effect::Inserted { lane, position });
     }
 
     /// Removes a trigger's row from its lane, and updates the counters.
     pub(super) fn remove_trigger_row(&mut self, lane: LaneId, position: Position) {
-        self.overlay.delete(&keys::trigger(lane, position));
-        self.overlay.add_to_counter(&keys::unfinished_counter(lane), -1);
+        self.buffered_store.delete(&keys::trigger(lane, position));
+        self.buffered_store.add_to_counter(&keys::unfinished_counter(lane), -1);
         // A minute that has passed no longer has a counter.
         if position.due > self.now && lane.class() != Class::Dead {
-            self.overlay.add_to_counter(&keys::minute_counter(keys::minute_of(position.due), lane), -1);
+            self.buffered_store
+                .add_to_counter(&keys::due_in_minute_counter(keys::start_of_minute(position.due), lane), -1);
         }
         if position.due <= self.now {
-            self.cache.record_removal(lane, position.next());
+            self.cache.record_removal_before(lane, position.next());
         }
         let has_fired = lane.class() != Class::Blocked && self.topics.lane_marks(lane).has_fired(position, self.now);
         // `Ended` means only that a fired row has left this position. Its trigger may go on in another lane.
@@ -233,7 +235,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
 
     pub(super) fn put_id_record(&mut self, hash: IdHash, record: &IdRecord) {
         self.cache.id_filter.insert(hash);
-        self.overlay.put(&keys::id(hash), record.encode());
+        self.buffered_store.put(&keys::id(hash), record.encode());
     }
 
     /// Writes the history row of a trigger that ended outside a run, and the expiry row by which the sweep deletes it
@@ -246,15 +248,15 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         position: Position,
         until: Timestamp,
     ) {
-        self.overlay.put(&keys::history(lane, position), row);
-        self.overlay.put(&keys::expiry(until, hash), keys::history(lane, position).to_vec());
+        self.buffered_store.put(&keys::individually_ended_index(lane, position), row);
+        self.buffered_store.put(&keys::expiry(until, hash), keys::individually_ended_index(lane, position).to_vec());
     }
 
     /// Returns the first time from `time` on for which this id has no expiry row. Such a row is keyed by time and id,
     /// and a restarted id may need several.
     pub(super) fn unused_expiry_time(&self, mut time: Timestamp, hash: IdHash) -> Result<Timestamp, StoreError> {
-        while self.overlay.get(&keys::expiry(time, hash))?.is_some() {
-            time = time.next();
+        while self.buffered_store.get(&keys::expiry(time, hash))?.is_some() {
+            time = time.next_millisecond();
         }
         Ok(time)
     }

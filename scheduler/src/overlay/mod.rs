@@ -194,12 +194,12 @@ impl<'a> Overlay<'a> {
     /// Returns the writes in the order in which they must be applied: range deletes first, then the others by key.
     pub fn into_writes(self) -> Vec<Write> {
         let mut writes = Vec::with_capacity(self.deleted_ranges.len() + self.pending_writes.len());
-        self.for_each_change(|change| writes.push(change.into()));
+        self.for_each_write(|change| writes.push(change.into()));
         writes
     }
 
     /// Calls `visit` with every write, in the order of [`into_writes`](Self::into_writes).
-    pub fn for_each_change(&self, mut visit: impl FnMut(WriteRef<'_>)) {
+    pub fn for_each_write(&self, mut visit: impl FnMut(WriteRef<'_>)) {
         for (from, to) in &self.deleted_ranges {
             visit(WriteRef::DeleteRange { from, to });
         }

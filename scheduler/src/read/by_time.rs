@@ -42,7 +42,7 @@ pub fn list_by_time(
     let mut heap = BinaryHeap::new();
     for mut scan in LaneScan::of_matching_lanes(store, &topics, query)? {
         scan.from = scan.from.max(from);
-        if scan.seek(store)? {
+        if scan.seek_first_row(store)? {
             heap.push(Reverse((scan.from, lanes.len())));
             lanes.push((scan, VecDeque::new()));
         }
@@ -79,6 +79,6 @@ pub fn list_by_time(
 fn position_before(position: Position) -> Position {
     match position.generation.number().checked_sub(1) {
         Some(number) => Position { generation: Generation::from_number(number), ..position },
-        None => Position::end_of(Timestamp::from_millis(position.due.as_millis().saturating_sub(1))),
+        None => Position::last_possible_at(Timestamp::from_millis(position.due.as_millis().saturating_sub(1))),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::keys;
 use crate::record::campaign::Campaign;
-use crate::record::corrupt;
+use crate::record::corrupt_row_error;
 use crate::store::{Read, StoreError, break_if, first_row};
 
 /// The topic and the name of a campaign.
@@ -32,7 +32,7 @@ pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(Top
     while rows.len() < limit
         && let Some(topic) = next_topic(store, namespace, &from)?
     {
-        let topic_end = keys::campaigns_end(&[namespace, &topic]);
+        let topic_end = keys::campaign_range_end(&[namespace, &topic]);
         let named_key = keys::campaign(namespace, &topic, name);
         let to = if name.is_empty() { topic_end.clone() } else { just_after(named_key.clone()) };
         from = from.max(named_key);
@@ -46,8 +46,8 @@ pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(Top
     }
     let watermark = super::meta(store)?.watermark();
     let decode = |(key, value): &(Vec<u8>, Vec<u8>)| {
-        let [_, topic, name] = keys::campaign_names(key).ok_or_else(|| corrupt("campaign"))?;
-        let campaign = Some(Campaign::from_value(value)?).filter(|campaign| campaign.is_visible(watermark));
+        let [_, topic, name] = keys::campaign_fields(key).ok_or_else(|| corrupt_row_error("campaign"))?;
+        let campaign = Some(Campaign::from_value(value)?).filter(|campaign| campaign.is_within_retention(watermark));
         Ok(((topic.to_owned(), name.to_owned()), campaign.unwrap_or_default()))
     };
     rows.iter().map(decode).collect()
@@ -55,8 +55,8 @@ pub fn campaigns(store: &dyn Read, query: &CampaignQuery<'_>) -> Result<Vec<(Top
 
 /// Returns the topic of the namespace's first campaign at or after a key.
 fn next_topic(store: &dyn Read, namespace: &str, from: &[u8]) -> Result<Option<String>, StoreError> {
-    first_row(store, from, &keys::campaigns_end(&[namespace]), |key, _| {
-        let [_, topic, _] = keys::campaign_names(key).ok_or_else(|| corrupt("campaign"))?;
+    first_row(store, from, &keys::campaign_range_end(&[namespace]), |key, _| {
+        let [_, topic, _] = keys::campaign_fields(key).ok_or_else(|| corrupt_row_error("campaign"))?;
         Ok(topic.to_owned())
     })
 }

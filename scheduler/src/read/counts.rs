@@ -6,11 +6,11 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::overlay::{decode_counter, read_counter};
-use crate::record::corrupt;
+use crate::record::corrupt_row_error;
 use crate::store::{Read, StoreError, break_if, scan_table, try_scan};
 use crate::time::Timestamp;
 
-use super::dispatch::{completed_in_runs, first_positions};
+use super::dispatch::{completed_in_run_flags, first_positions};
 use super::{lane_marks, meta};
 
 /// Number of rows read in one batch.
@@ -50,18 +50,19 @@ pub fn minute_counts(store: &dyn Read) -> Result<Vec<MinuteCount>, StoreError> {
 }
 
 /// Like [`minute_counts`], for one future minute of one lane.
-pub fn minute_count(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result<u64, StoreError> {
-    let count = read_counter(store, &keys::minute_counter(minute, lane))?;
+pub fn count_due_in_minute(store: &dyn Read, minute: Timestamp, lane: LaneId) -> Result<u64, StoreError> {
+    let count = read_counter(store, &keys::due_in_minute_counter(minute, lane))?;
     Ok(u64::try_from(count).unwrap_or(0))
 }
 
 /// Like [`minute_counts`], for the minutes that overlap `from..to`.
 pub fn minute_counts_between(store: &dyn Read, from: Timestamp, to: Timestamp) -> Result<Vec<MinuteCount>, StoreError> {
-    let from = keys::minute_counter(keys::minute_of(meta(store)?.watermark().max(from)), LaneId::default());
+    let from =
+        keys::due_in_minute_counter(keys::start_of_minute(meta(store)?.watermark().max(from)), LaneId::default());
     let mut counts = Vec::new();
     // The next table's tag ends the scan.
     try_scan(store, &from, &[keys::MINUTE_COUNT + 1], |key, value| {
-        let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt("count"))?;
+        let (minute, lane) = keys::minute_counter_fields(key).ok_or_else(|| corrupt_row_error("count"))?;
         let count = u64::try_from(decode_counter(value)).unwrap_or(0);
         if minute < to && count > 0 {
             counts.push(MinuteCount { minute, lane, count });
@@ -84,7 +85,7 @@ pub fn count_by_due_time(
     scan_table(store, keys::TOPIC, |key, _| {
         // The key is the table's tag and the topic's id, which has at most 28 bits.
         let number = key.get(1..5).and_then(|number| number.try_into().ok()).map(u32::from_be_bytes);
-        topics.push(TopicId(number.filter(|number| *number < 1 << 28).ok_or_else(|| corrupt("topic"))?));
+        topics.push(TopicId(number.filter(|number| *number < 1 << 28).ok_or_else(|| corrupt_row_error("topic"))?));
         Ok(())
     })?;
     let lanes = topics.into_iter().flat_map(|topic| Class::ALL.map(|class| LaneId::new(topic, class)));
@@ -110,11 +111,11 @@ fn count_lanes_by_due_time(
 ) -> Result<Vec<(Timestamp, LaneId, u64)>, StoreError> {
     let mut counts: BTreeMap<(Timestamp, LaneId), u64> = BTreeMap::new();
     for lane in lanes {
-        let key_at = |due| keys::trigger(lane, Position::start_of(due));
+        let key_at = |due| keys::trigger(lane, Position::first_possible_at(due));
         // The millisecond that is being counted, and its rows so far.
         let mut last: Option<(Timestamp, u64)> = None;
         try_scan(store, &key_at(from), &key_at(to), |key, _| {
-            let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
+            let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
             match &mut last {
                 Some((due, count)) if *due == position.due => *count += 1,
                 _ => {
@@ -130,7 +131,7 @@ fn count_lanes_by_due_time(
 }
 
 /// Returns the number of a topic's triggers that wait for another attempt, or are in it.
-pub fn retry_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
+pub fn retrying_trigger_count(store: &dyn Read, topic: TopicId) -> Result<u64, StoreError> {
     Class::RETRIES.into_iter().map(|class| unfinished_in_lane(store, LaneId::new(topic, class))).sum()
 }
 
@@ -173,7 +174,7 @@ pub fn topic_counts(store: &dyn Read, topic: TopicId) -> Result<TopicCounts, Sto
     }
     counts.blocked = unfinished_in_lane(store, LaneId::new(topic, Class::Blocked))?;
     counts.scheduled += counts.blocked;
-    counts.retrying = retry_count(store, topic)?;
+    counts.retrying = retrying_trigger_count(store, topic)?;
     counts.dead_lettered = dead_letter_count(store, topic)?;
     Ok(counts)
 }
@@ -183,7 +184,7 @@ fn count_fired_unfinished(store: &dyn Read, lane: LaneId, floor: Position, up_to
     let mut from = floor;
     while from <= up_to {
         let rows = first_positions(store, lane, from, up_to.next(), ROWS_PER_BATCH)?;
-        count += completed_in_runs(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
+        count += completed_in_run_flags(store, lane, &rows)?.into_iter().filter(|completed| !completed).count() as u64;
         match rows.last() {
             Some(last) if rows.len() == ROWS_PER_BATCH => from = last.next(),
             _ => break,

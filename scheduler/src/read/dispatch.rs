@@ -10,10 +10,10 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use bytes::Bytes;
 
-use crate::dispatcher::{Row, ScanProgress, shard_of};
+use crate::dispatcher::{FiredRow, ScanProgress, shard_of};
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position};
-use crate::record::{Run, Trigger, TriggerRef, corrupt, decode_trigger, trigger_id};
+use crate::record::{Run, Trigger, TriggerRef, corrupt_row_error, decode_trigger, decode_trigger_id};
 use crate::reply::FiringEntry;
 use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::{Read, StoreError, break_if, try_scan};
@@ -31,7 +31,7 @@ pub struct DueRow {
     /// The due time of this generation. In a retry lane, it differs from the position's time.
     pub due: Timestamp,
     /// The entry that first fired it.
-    pub fired: FiringEntry,
+    pub firing_entry: FiringEntry,
     /// The next delivery is attempt `failed_attempts + 1`.
     pub failed_attempts: u32,
     pub trigger: Trigger,
@@ -51,7 +51,7 @@ pub struct DueRows {
 ///
 /// Stops at `rows_max` rows or `bytes_max` bytes, but always reads at least one row. The range is clamped to start at
 /// the lane's floor and to end at the last fired position.
-pub fn due_rows(
+pub fn fired_unfinished_rows(
     store: &dyn Read,
     lane: LaneId,
     after: Position,
@@ -63,39 +63,39 @@ pub fn due_rows(
     let (matches, scanned) = unfinished_rows(store, lane, after.next()..=up_to, rows_max, bytes_max, copy)?;
     let mut fire_records = FireRecordReader::new(lane);
     let rows = matches.iter().map(|(position, value)| decode_due_row(store, &mut fire_records, lane, *position, value));
-    let last_scanned = scanned.last;
-    let next = scanned.last.filter(|_| scanned.has_more);
+    let last_scanned = scanned.last_scanned_position;
+    let next = scanned.last_scanned_position.filter(|_| scanned.has_more);
     Ok(DueRows { rows: rows.collect::<Result<_, _>>()?, last_scanned, next })
 }
 
-/// Like [`due_rows`], but appends the rows in the dispatcher's form, and decodes only what that needs.
+/// Like [`fired_unfinished_rows`], but appends the rows in the dispatcher's form, and decodes only what that needs.
 pub fn rows_to_deliver(
     store: &dyn Read,
     lane: LaneId,
     range: RangeInclusive<Position>,
     rows_max: usize,
     bytes_max: usize,
-    rows: &mut Vec<Row>,
+    rows: &mut Vec<FiredRow>,
 ) -> Result<ScanProgress, StoreError> {
     let (matches, scanned) = unfinished_rows(store, lane, range, rows_max, bytes_max, dispatcher_row)?;
     let mut fire_records = FireRecordReader::new(lane);
     rows.reserve(matches.len());
     for (position, (row, stores_firing)) in matches {
-        let fired = if stores_firing { row.fired } else { fire_records.firing_of(store, position)? };
-        rows.push(Row { fired, ..row });
+        let fired = if stores_firing { row.firing_entry } else { fire_records.entry_that_fired(store, position)? };
+        rows.push(FiredRow { firing_entry: fired, ..row });
     }
     Ok(scanned)
 }
 
 /// Decodes a row for the dispatcher, and returns whether its `fired` is valid. Only a retry stores its first firing.
-fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), StoreError> {
-    let id = trigger_id(value)?;
+fn dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, bool), StoreError> {
+    let id = decode_trigger_id(value)?;
     // The row begins with a version byte, the length of the id, and the id.
     let value = &value[2 + id.len()..];
-    let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt("trigger"))?;
+    let trigger = TriggerRef::parse(value).ok_or_else(|| corrupt_row_error("trigger"))?;
     // The state of earlier attempts, which only a retry has.
-    let progress = trigger.progress.as_deref();
-    let row = Row {
+    let progress = trigger.attempt_history.as_deref();
+    let row = FiredRow {
         position,
         id: id.into(),
         shard: shard_of(if trigger.shard_key.is_empty() { id } else { trigger.shard_key }.as_bytes()),
@@ -104,7 +104,8 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(Row, bool), Store
         max_attempts: trigger.retry.map_or(0, |policy| policy.max_attempts),
         expired_leases: progress.map_or(0, |progress| progress.expired_leases),
         snoozes: progress.map_or(0, |progress| progress.snoozes),
-        fired: progress.map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
+        firing_entry: progress
+            .map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
         // The lateness beyond which the trigger is dead-lettered instead of delivered. 0 means no limit.
         skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
@@ -143,9 +144,9 @@ fn unfinished_rows<T>(
         return Err(error);
     }
     let positions: Vec<_> = matches.iter().map(|&(position, _)| position).collect();
-    let mut completed = completed_in_runs(store, lane, &positions)?.into_iter();
+    let mut completed = completed_in_run_flags(store, lane, &positions)?.into_iter();
     matches.retain(|_| completed.next() == Some(false));
-    Ok((matches, ScanProgress { last: positions.last().copied(), has_more: more }))
+    Ok((matches, ScanProgress { last_scanned_position: positions.last().copied(), has_more: more }))
 }
 
 /// Decodes the row of a trigger that has fired and not ended. Call it in order of position within a lane.
@@ -157,21 +158,21 @@ pub(super) fn decode_due_row(
     value: &Bytes,
 ) -> Result<DueRow, StoreError> {
     let (id, trigger) = decode_trigger(value)?;
-    let (due, fired, failed_attempts) = match &trigger.progress {
+    let (due, fired, failed_attempts) = match &trigger.attempt_history {
         Some(progress) => (
             Timestamp::from_millis(progress.first_due_ms),
             trigger_state::first_firing_entry(progress),
             progress.failed_attempts,
         ),
-        None => (position.due, fire_records.firing_of(store, position)?, 0),
+        None => (position.due, fire_records.entry_that_fired(store, position)?, 0),
     };
-    Ok(DueRow { lane, position, id, due, fired, failed_attempts, trigger })
+    Ok(DueRow { lane, position, id, due, firing_entry: fired, failed_attempts, trigger })
 }
 
 /// Returns up to `max` positions of a lane with `after < position <= up_to`, in order. They include rows after the
 /// released mark, and completed rows above the floor. The dispatcher uses this to decide how far to release a
 /// rate-limited lane.
-pub fn due_positions(
+pub fn positions_in_range(
     store: &dyn Read,
     lane: LaneId,
     after: Position,
@@ -200,11 +201,11 @@ pub fn ids_due_before(
     max: usize,
 ) -> Result<Vec<(Position, String)>, StoreError> {
     let mut matches = Vec::new();
-    scan_lane(store, lane, from, Position::end_of(end), |position, value| {
+    scan_lane(store, lane, from, Position::last_possible_at(end), |position, value| {
         if position.due >= end || matches.len() >= max {
             return ControlFlow::Break(());
         }
-        matches.push(trigger_id(value).map(|id| (position, id.to_owned())));
+        matches.push(decode_trigger_id(value).map(|id| (position, id.to_owned())));
         ControlFlow::Continue(())
     })?;
     matches.into_iter().collect()
@@ -212,18 +213,19 @@ pub fn ids_due_before(
 
 /// Returns the ids and generations of a namespace's triggers that begin with `prefix` and are due or wait for a retry.
 /// Some of them may have completed a moment ago. The cost grows with the namespace's backlog, not with its history.
-pub fn pending_with_prefix(
+pub fn due_or_retrying_with_prefix(
     store: &dyn Read,
     namespace: &str,
     prefix: &str,
 ) -> Result<Vec<(String, Generation)>, StoreError> {
-    let due = Position::end_of(meta(store)?.watermark());
+    let due = Position::last_possible_at(meta(store)?.watermark());
     let mut matches = Vec::new();
     for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
         for class in Class::DELIVERABLE {
-            let up_to = if class.is_retry() { Position::end_of(due.due.after(SCHEDULING_HORIZON)) } else { due };
+            let up_to =
+                if class.is_retry() { Position::last_possible_at(due.due.after(SCHEDULING_HORIZON)) } else { due };
             scan_lane(store, topic.lane(class), topic.lane_marks[class as usize].floor, up_to, |position, value| {
-                let id = trigger_id(value).ok().filter(|id| id.starts_with(prefix));
+                let id = decode_trigger_id(value).ok().filter(|id| id.starts_with(prefix));
                 matches.extend(id.map(|id| (id.to_owned(), position.generation)));
                 ControlFlow::Continue(())
             })?;
@@ -242,7 +244,7 @@ pub fn positions_completed_in_runs(
 ) -> Result<Vec<Position>, StoreError> {
     let mut positions = Vec::new();
     let mut last = None;
-    scan_runs(store, lane, from, &keys::lane_end(keys::RUN, lane), |due, scheduling_index, run| {
+    scan_runs(store, lane, from, &keys::first_key_after_lane(keys::RUN, lane), |due, scheduling_index, run| {
         // Keep runs with the same due time and scheduling entry together, so that continuing after the last position
         // misses nothing.
         if positions.len() >= max && last != Some((due, scheduling_index)) {
@@ -257,7 +259,7 @@ pub fn positions_completed_in_runs(
 }
 
 /// Returns whether a lane has at most `max` rows with `from <= position < to`, and all were completed in runs.
-pub(crate) fn all_ended(
+pub(crate) fn all_completed_in_runs(
     store: &dyn Read,
     lane: LaneId,
     from: Position,
@@ -265,7 +267,7 @@ pub(crate) fn all_ended(
     max: usize,
 ) -> Result<bool, StoreError> {
     let Some(rows) = positions_between(store, lane, from, to, max)? else { return Ok(false) };
-    Ok(completed_in_runs(store, lane, &rows)?.into_iter().all(|completed| completed))
+    Ok(completed_in_run_flags(store, lane, &rows)?.into_iter().all(|completed| completed))
 }
 
 /// Returns the positions of a lane with `from <= position < to`, in order, or `None` if there are more than `max`.
@@ -298,7 +300,7 @@ pub(super) fn first_positions(
 
 /// Returns for each of these sorted positions whether it was completed in a run. It reads only the runs that can
 /// contain them.
-pub(crate) fn completed_in_runs(
+pub(crate) fn completed_in_run_flags(
     store: &dyn Read,
     lane: LaneId,
     positions: &[Position],
@@ -318,7 +320,7 @@ pub(crate) fn completed_in_runs(
     }
     sparse::visit_ranges(store, &ranges, |range_index, _, value| {
         let (offset, positions) = origins[range_index];
-        for place in Run::decode(value)?.places() {
+        for place in Run::decode(value)?.places_in_entry() {
             if let Ok(index) =
                 positions.binary_search_by_key(&place, |position| position.generation.place_in_entry().into())
             {
@@ -332,7 +334,7 @@ pub(crate) fn completed_in_runs(
 
 pub(super) fn positions_in_run(due: Timestamp, scheduling_index: u64, run: &Run) -> impl Iterator<Item = Position> {
     // A place above the limit is corrupt, and no generation can refer to it.
-    let places = run.places().filter(|&place| (place as usize) < Generation::COMMANDS_PER_ENTRY_MAX);
+    let places = run.places_in_entry().filter(|&place| (place as usize) < Generation::GENERATIONS_PER_ENTRY_MAX);
     places.map(move |place| Position { due, generation: Generation::new(scheduling_index, place as usize) })
 }
 
@@ -344,7 +346,7 @@ fn scan_lane(
     mut visit: impl FnMut(Position, &[u8]) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
     try_scan(store, &keys::trigger(lane, from), &keys::trigger(lane, up_to.next()), |key, value| {
-        Ok(visit(keys::position_of(key).ok_or_else(|| corrupt("trigger"))?, value))
+        Ok(visit(keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?, value))
     })
 }
 
@@ -357,7 +359,7 @@ pub(super) fn scan_runs(
     mut visit: impl FnMut(Timestamp, u64, &Run) -> ControlFlow<()>,
 ) -> Result<(), StoreError> {
     try_scan(store, &keys::first_run_key_for(lane, from), to, |key, value| {
-        let (due, scheduling_index, _) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+        let (due, scheduling_index, _) = keys::decode_run_key(key).ok_or_else(|| corrupt_row_error("run"))?;
         Ok(visit(due, scheduling_index, &Run::decode(value)?))
     })
 }

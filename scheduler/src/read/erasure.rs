@@ -21,7 +21,7 @@ const LARGE_LANE_TRIGGERS: u64 = 10_000;
 const LAST_KEY: [u8; 64] = [u8::MAX; 64];
 
 /// Returns whether the partition has rows of a business. Without them, nothing was ever erased in it.
-pub fn may_have_happened(store: &dyn Read) -> Result<bool, StoreError> {
+pub fn has_business_rows(store: &dyn Read) -> Result<bool, StoreError> {
     read::has_key_between(store, &[keys::FIRST_DOMAIN_TAG], &LAST_KEY)
 }
 
@@ -45,7 +45,7 @@ pub fn key_ranges_to_scrub(store: &dyn Read) -> Result<Vec<Range<Vec<u8>>>, Stor
             let lane = topic.lane(class);
             if unfinished_in_lane(store, lane)? >= LARGE_LANE_TRIGGERS {
                 ranges.push(from..keys::trigger(lane, topic.lane_marks[class as usize].floor).to_vec());
-                from = keys::lane_end(keys::TRIGGER, lane);
+                from = keys::first_key_after_lane(keys::TRIGGER, lane);
             }
         }
     }

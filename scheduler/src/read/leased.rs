@@ -2,11 +2,11 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
-use crate::record::{IdRecord, Stage, corrupt};
+use crate::record::{IdRecord, Stage, corrupt_row_error};
 use crate::state::trigger_state::FireRecordReader;
 use crate::store::{Read, StoreError};
 
-use super::dispatch::{DueRow, completed_in_runs, decode_due_row};
+use super::dispatch::{DueRow, completed_in_run_flags, decode_due_row};
 use super::{lane_marks, meta, sparse};
 
 /// Maximum number of rows in memory at a time.
@@ -73,17 +73,17 @@ fn locate(
 
 /// Returns the rows at these sorted positions, except those that have ended.
 fn unfinished_rows(store: &dyn Read, lane: LaneId, positions: &[Position]) -> Result<Vec<DueRow>, StoreError> {
-    let ended = completed_in_runs(store, lane, positions)?;
+    let ended = completed_in_run_flags(store, lane, positions)?;
     let unfinished: Vec<Position> =
         positions.iter().zip(ended).filter(|(_, ended)| !ended).map(|(position, _)| *position).collect();
     let mut values = Vec::with_capacity(unfinished.len());
-    sparse::visit_triggers(store, lane, unfinished.iter().copied(), |_, _, value| {
+    sparse::visit_triggers_at_positions(store, lane, unfinished.iter().copied(), |_, _, value| {
         values.push(bytes::Bytes::copy_from_slice(value));
         Ok(())
     })?;
     // An id row refers to each of these rows, so they must exist.
     if values.len() != unfinished.len() {
-        return Err(corrupt("trigger"));
+        return Err(corrupt_row_error("trigger"));
     }
     let mut fire_records = FireRecordReader::new(lane);
     unfinished

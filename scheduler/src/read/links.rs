@@ -2,7 +2,7 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::Class;
-use crate::record::links::{self, ConcurrencyKey, Dependent, Parent, TriggerLinks};
+use crate::record::links::{self, ConcurrencyKey, Dependent, ParentRow, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::state::trigger_state::read_encoded_row;
 use crate::store::{Read, StoreError};
@@ -18,7 +18,7 @@ pub struct Obstacles {
     /// Whether it is a parent that waits for its children, or for the caller to declare that all are scheduled.
     pub waits_for_children: bool,
     /// The ids that hold the slots of its concurrency key, once it waits for nothing else.
-    pub key_holders: Vec<String>,
+    pub slot_holder_ids: Vec<String>,
 }
 
 /// Completes the view of a trigger that has links. For any other, it reads nothing.
@@ -39,11 +39,12 @@ pub(super) fn add_link_state(store: &dyn Read, mut view: TriggerView) -> Result<
 
 fn obstacles(store: &dyn Read, namespace: &str, links: &TriggerLinks) -> Result<Obstacles, StoreError> {
     let awaited = links.dependencies.iter().filter(|dependency| dependency.is_awaited());
-    let key = if links.waits_for_triggers() { None } else { read_concurrency_key(store, namespace, links)? };
+    let key =
+        if links.waits_for_dependencies_or_children() { None } else { read_concurrency_key(store, namespace, links)? };
     Ok(Obstacles {
         dependencies: awaited.map(|dependency| dependency.id.clone()).collect(),
         waits_for_children: links.waits_for_children(),
-        key_holders: key.into_iter().flat_map(|key| key.holders).map(|holder| holder.id).collect(),
+        slot_holder_ids: key.into_iter().flat_map(|key| key.holders).map(|holder| holder.id).collect(),
     })
 }
 
@@ -54,7 +55,7 @@ fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLin
     if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queue_length > 0) {
         return Ok(true);
     }
-    let waits_for_this = |parent: Parent| parent.wait_for_dead_letters && parent.has_child(links);
+    let waits_for_this = |parent: ParentRow| parent.wait_for_dead_letters && parent.has_child(links);
     if !links.parent.is_empty() && read_parent(store, namespace, &links.parent)?.is_some_and(waits_for_this) {
         return Ok(true);
     }
@@ -82,7 +83,7 @@ fn waits_for(
     }))
 }
 
-fn read_parent(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<Parent>, StoreError> {
+fn read_parent(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<ParentRow>, StoreError> {
     links::get(store, &keys::parent_row(IdHash::of(namespace, id)))
 }
 

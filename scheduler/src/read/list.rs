@@ -5,7 +5,7 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::error_group;
 use crate::record::links::PARENT_LABEL;
-use crate::reply::Outcome;
+use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -24,7 +24,7 @@ pub struct ListQuery {
     /// `None` matches every topic.
     pub topic: Option<String>,
     /// An empty list matches every state. `Fired` also matches `Retrying`.
-    pub states: Vec<Outcome>,
+    pub states: Vec<TriggerStatus>,
     /// Inclusive. If a trigger was scheduled for the past or delayed by links, its requested due time is compared.
     pub due_from: Option<Timestamp>,
     /// Exclusive.
@@ -35,7 +35,7 @@ pub struct ListQuery {
     /// Matches only triggers in a blocked lane.
     pub only_blocked: bool,
     /// Matches only the dead letters that meet these conditions, and have not been dropped.
-    pub dead_letters: Option<DeadLetterFilter>,
+    pub dead_letter_filter: Option<DeadLetterFilter>,
     /// Maximum number of triggers on a page.
     pub limit: usize,
     /// The size at which a page ends. It may be exceeded by one trigger.
@@ -110,7 +110,7 @@ impl Default for ListQuery {
             due_to: None,
             labels: Vec::new(),
             only_blocked: false,
-            dead_letters: None,
+            dead_letter_filter: None,
             limit: 100,
             page_bytes_max: usize::MAX,
             current_time: Timestamp::MIN,
@@ -122,7 +122,7 @@ impl ListQuery {
     /// Returns the query for all dead letters of a namespace.
     pub fn of_dead_letters(namespace: &str) -> ListQuery {
         let dead_letters = Some(DeadLetterFilter::default());
-        ListQuery { namespace: namespace.to_owned(), dead_letters, ..ListQuery::default() }
+        ListQuery { namespace: namespace.to_owned(), dead_letter_filter: dead_letters, ..ListQuery::default() }
     }
 
     /// Returns whether a trigger meets the conditions. Namespace and topic are not checked.
@@ -137,13 +137,13 @@ impl ListQuery {
             && self.due_to.is_none_or(|to| due < to)
             && self.labels.iter().all(has_label)
             && (!self.only_blocked || view.lane.class() == Class::Blocked)
-            && self.dead_letters.as_ref().is_none_or(|filter| filter.matches(view))
+            && self.dead_letter_filter.as_ref().is_none_or(|filter| filter.matches(view))
     }
 
-    pub(super) fn includes_state(&self, state: Outcome) -> bool {
+    pub(super) fn includes_state(&self, state: TriggerStatus) -> bool {
         self.states.is_empty()
             || self.states.contains(&state)
-            || state == Outcome::Retrying && self.states.contains(&Outcome::Fired)
+            || state == TriggerStatus::Retrying && self.states.contains(&TriggerStatus::Fired)
     }
 
     /// Returns whether a page with these items, whose total size is `bytes`, has no room for more.
@@ -188,7 +188,7 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
                     return Ok(Page { items, next: Some(Cursor { lane, position }) });
                 }
             }
-            let Some(end) = chunk.end else { break };
+            let Some(end) = chunk.resume_after else { break };
             read_up_to = end;
         }
     }

@@ -31,7 +31,7 @@ use sha2::{Digest, Sha256};
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::record::{
-    LaneMarks, Meta, Topic, decode_deleted_version, decode_topic_number, retention, run_visible_until,
+    LaneMarks, Meta, Topic, decode_highest_deleted_topic_version, decode_topic_id, retention, run_visible_until,
 };
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError, break_if, first_row, try_scan};
@@ -40,21 +40,22 @@ use crate::time::Timestamp;
 pub use by_time::{TimePage, list_by_time};
 pub use campaigns::{CampaignQuery, campaigns};
 pub use counts::{
-    MinuteCount, TopicCounts, count_by_due_time, count_pending_by_due_time, dead_letter_count, minute_count,
-    minute_counts, minute_counts_between, retry_count, topic_counts, unfinished_and_completed_counts, unfinished_count,
+    MinuteCount, TopicCounts, count_by_due_time, count_due_in_minute, count_pending_by_due_time, dead_letter_count,
+    minute_counts, minute_counts_between, retrying_trigger_count, topic_counts, unfinished_and_completed_counts,
+    unfinished_count,
 };
 pub use dispatch::{
-    DueRow, DueRows, due_positions, due_rows, ids_due_before, pending_with_prefix, positions_completed_in_runs,
-    rows_to_deliver,
+    DueRow, DueRows, due_or_retrying_with_prefix, fired_unfinished_rows, ids_due_before, positions_completed_in_runs,
+    positions_in_range, rows_to_deliver,
 };
-pub(crate) use dispatch::{all_ended, completed_in_runs, positions_between};
+pub(crate) use dispatch::{all_completed_in_runs, completed_in_run_flags, positions_between};
 pub use leased::visit_leased_rows;
 pub use links::Obstacles;
 pub use list::{Cursor, DeadLetterFilter, ListQuery, Page, list};
 pub use local_time::{LocalTimeTrigger, local_time_triggers};
-pub use namespace::{namespace, namespaces, paused_namespace};
+pub use namespace::{namespace, namespace_whose_pause_applies, namespaces};
 pub use total::{Total, count_matches, visit_matches};
-pub use view::{TriggerView, get, get_at, has_fingerprint, original_fingerprint_and_reply};
+pub use view::{TriggerView, get_if_retained_at, get_trigger, has_fingerprint, original_fingerprint_and_reply};
 pub use waits::{first_blocked, oldest_unclosed_parents};
 
 /// Returns the partition's metadata, such as the watermark and the applied index.
@@ -79,8 +80,8 @@ pub fn topic(store: &dyn Read, topic: TopicId) -> Result<Option<Topic>, StoreErr
 
 /// Returns a topic by name, also if it is deleted.
 pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Option<Topic>, StoreError> {
-    match store.get(&keys::topic_name(namespace, name))? {
-        Some(value) => topic(store, decode_topic_number(&value)?),
+    match store.get(&keys::topic_number_by_name(namespace, name))? {
+        Some(value) => topic(store, decode_topic_id(&value)?),
         None => Ok(None),
     }
 }
@@ -90,7 +91,7 @@ pub fn find_topic(store: &dyn Read, namespace: &str, name: &str) -> Result<Optio
 /// The first version is higher than that of every deleted topic. Partition 0 may have reused the row of a deleted topic
 /// with this name, while another partition still has it and would ignore a lower version.
 pub fn next_topic_version(store: &dyn Read, stored: Option<&Topic>) -> Result<u64, StoreError> {
-    let version = match stored.map_or(0, |topic| topic.version) {
+    let version = match stored.map_or(0, |topic| topic.settings_version) {
         0 => highest_deleted_topic_version(store)?,
         version => version,
     };
@@ -99,23 +100,25 @@ pub fn next_topic_version(store: &dyn Read, stored: Option<&Topic>) -> Result<u6
 
 /// Returns the highest version of any deleted topic, or 0.
 pub(crate) fn highest_deleted_topic_version(store: &dyn Read) -> Result<u64, StoreError> {
-    store.get(&keys::highest_deleted_topic_version())?.map_or(Ok(0), |value| decode_deleted_version(&value))
+    store
+        .get(&keys::highest_deleted_topic_version())?
+        .map_or(Ok(0), |value| decode_highest_deleted_topic_version(&value))
 }
 
 /// Returns whether a topic has no waiting triggers and no ended triggers that are still retained.
 pub fn is_topic_empty(store: &dyn Read, id: TopicId, now: Timestamp) -> Result<bool, StoreError> {
     let first_lane = LaneId::new(id, Class::High);
     let last_lane = LaneId::new(id, Class::LAST);
-    let has_rows = |from: &[u8], tag| has_key_between(store, from, &keys::lane_end(tag, last_lane));
+    let has_rows = |from: &[u8], tag| has_key_between(store, from, &keys::first_key_after_lane(tag, last_lane));
     if has_rows(&keys::trigger(first_lane, Position::MIN), keys::TRIGGER)?
-        || has_rows(&keys::history(first_lane, Position::MIN), keys::HISTORY)?
+        || has_rows(&keys::individually_ended_index(first_lane, Position::MIN), keys::INDIVIDUALLY_ENDED_INDEX)?
     {
         return Ok(false);
     }
     // The last run of a lane is not swept until the floor passes it, so check its retention.
     let mut has_visible_run = false;
     let from = keys::first_run_key_for(first_lane, Position::MIN);
-    let to = keys::lane_end(keys::RUN, last_lane);
+    let to = keys::first_key_after_lane(keys::RUN, last_lane);
     try_scan(store, &from, &to, |_, value| {
         has_visible_run = run_visible_until(value)? > now;
         Ok(break_if(has_visible_run))

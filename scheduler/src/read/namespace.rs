@@ -26,7 +26,11 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
 
 /// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`, which stands for all
 /// namespaces.
-pub fn paused_namespace(store: &dyn Read, name: &str, topic: &str) -> Result<Option<Namespace>, StoreError> {
+pub fn namespace_whose_pause_applies(
+    store: &dyn Read,
+    name: &str,
+    topic: &str,
+) -> Result<Option<Namespace>, StoreError> {
     if namespace_pause_applies_to(topic) {
         for name in [name, EVERY_NAMESPACE] {
             let settings = namespace(store, name)?;

@@ -13,18 +13,20 @@ use bytes::Bytes;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::record::links::PARENT_LABEL;
-use crate::record::{IdRecord, LaneMarks, Run, Topic, corrupt, decode_history, decode_trigger, trigger_id};
-use crate::reply::Outcome;
+use crate::record::{
+    IdRecord, LaneMarks, Run, Topic, corrupt_row_error, decode_ended_details, decode_trigger, decode_trigger_id,
+};
+use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
 use crate::state::trigger_state::{self, FireRecordReader};
 use crate::store::{Read, StoreError, try_scan};
 use crate::time::{Delay, Timestamp};
 
 use super::counts::unfinished_in_lane;
-use super::dispatch::{completed_in_runs, positions_in_run};
+use super::dispatch::{completed_in_run_flags, positions_in_run};
 use super::list::ListQuery;
 use super::meta;
-use super::view::{TriggerView, assemble_view, get};
+use super::view::{TriggerView, assemble_view, get_trigger};
 
 /// The most rows that are read from each table at a time.
 pub(super) const CHUNK_ROWS: usize = 512;
@@ -33,7 +35,8 @@ pub(super) const CHUNK_ROWS: usize = 512;
 const CHUNK_BYTES: usize = 1 << 20;
 
 /// The states of the triggers that have a history row.
-const ENDED_STATES: [Outcome; 4] = [Outcome::Completed, Outcome::Cancelled, Outcome::DeadLettered, Outcome::Aborted];
+const ENDED_STATES: [TriggerStatus; 4] =
+    [TriggerStatus::Completed, TriggerStatus::Cancelled, TriggerStatus::DeadLettered, TriggerStatus::Aborted];
 
 /// The unread part of a lane in which triggers may match a query.
 #[derive(Clone, Copy)]
@@ -63,7 +66,7 @@ pub(super) struct ScanChunk {
     /// The number of rows read, and at least 1.
     pub rows_read: usize,
     /// The last position covered, or `None` if the scan is complete.
-    pub end: Option<Position>,
+    pub resume_after: Option<Position>,
 }
 
 /// The row that describes the trigger at one position.
@@ -79,7 +82,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
     Ok(match &query.labels[..] {
         _ if !ENDED_STATES.iter().any(|state| query.includes_state(*state)) => None,
         [] => Some(Position::MIN),
-        [label] if label.key == PARENT_LABEL => get(store, &query.namespace, &label.value)?.map(|parent| {
+        [label] if label.key == PARENT_LABEL => get_trigger(store, &query.namespace, &label.value)?.map(|parent| {
             let links = parent.content.and_then(|content| content.links);
             let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
             Position { due: parent.created, generation: Generation::from_number(first) }
@@ -98,7 +101,7 @@ impl<'a> LaneScan<'a> {
     ) -> Result<Vec<LaneScan<'a>>, StoreError> {
         let watermark = meta(store)?.watermark();
         let from = Position::MIN;
-        let to = Position::start_of(Timestamp::MAX);
+        let to = Position::first_possible_at(Timestamp::MAX);
         let oldest = oldest_ended(store, query)?;
         let includes_ended = oldest.is_some();
         let oldest_ended = oldest.unwrap_or(Position::MIN);
@@ -129,15 +132,15 @@ impl<'a> LaneScan<'a> {
     fn narrowed(mut self, store: &dyn Read) -> Result<Option<Self>, StoreError> {
         let query = self.query;
         let class = self.lane.class();
-        if query.only_blocked && class != Class::Blocked || query.dead_letters.is_some() && class != Class::Dead {
+        if query.only_blocked && class != Class::Blocked || query.dead_letter_filter.is_some() && class != Class::Dead {
             return Ok(None);
         }
-        let wants_scheduled = query.includes_state(Outcome::Scheduled);
-        let wants_fired = query.includes_state(Outcome::Fired);
+        let wants_scheduled = query.includes_state(TriggerStatus::Scheduled);
+        let wants_fired = query.includes_state(TriggerStatus::Fired);
         let wants_unfinished = match class {
             Class::High | Class::Normal | Class::Low => wants_scheduled || wants_fired,
-            Class::Retry | Class::HighRetry | Class::LowRetry => query.includes_state(Outcome::Retrying),
-            Class::Dead => query.includes_state(Outcome::DeadLettered),
+            Class::Retry | Class::HighRetry | Class::LowRetry => query.includes_state(TriggerStatus::Retrying),
+            Class::Dead => query.includes_state(TriggerStatus::DeadLettered),
             Class::Blocked => wants_scheduled,
         };
         self.unfinished_count = if wants_unfinished { unfinished_in_lane(store, self.lane)? } else { 0 };
@@ -145,13 +148,13 @@ impl<'a> LaneScan<'a> {
         // The filter is on the requested time. A trigger that was scheduled in the past or was blocked lies later than
         // that, up to the millisecond after the watermark.
         let delayed_end = self.watermark.after(Delay::from_millis(2));
-        let (from, to) = match &query.dead_letters {
+        let (from, to) = match &query.dead_letter_filter {
             Some(filter) => (filter.died_from, filter.died_to),
-            None if self.is_in_due_order() => (query.due_from, query.due_to.map(|to| to.max(delayed_end))),
+            None if self.positions_match_due_times() => (query.due_from, query.due_to.map(|to| to.max(delayed_end))),
             None => (None, None),
         };
-        self.from = from.map_or(self.from, Position::start_of);
-        self.to = to.map_or(self.to, Position::start_of);
+        self.from = from.map_or(self.from, Position::first_possible_at);
+        self.to = to.map_or(self.to, Position::first_possible_at);
         Ok((self.unfinished_count > 0 || self.includes_ended).then_some(self))
     }
 
@@ -161,7 +164,7 @@ impl<'a> LaneScan<'a> {
     }
 
     /// Returns whether the positions of the lane have the due times that views show.
-    pub fn is_in_due_order(&self) -> bool {
+    pub fn positions_match_due_times(&self) -> bool {
         self.lane.class().is_first_attempt() || self.lane.class() == Class::Blocked
     }
 
@@ -178,29 +181,30 @@ impl<'a> LaneScan<'a> {
             return (self.from, self.to);
         }
         let unfired = self.marks().fired_up_to(self.watermark).next();
-        let from = if self.query.includes_state(Outcome::Fired) { self.marks().floor } else { unfired };
-        let to = if self.query.includes_state(Outcome::Scheduled) { self.to } else { unfired };
+        let from = if self.query.includes_state(TriggerStatus::Fired) { self.marks().floor } else { unfired };
+        let to = if self.query.includes_state(TriggerStatus::Scheduled) { self.to } else { unfired };
         (self.from.max(from), self.to.min(to))
     }
 
     /// Returns the part of the range in which ended triggers can match, if there is one.
     fn ended_range(&self) -> Option<(Position, Position)> {
         let from = self.from.max(self.oldest_ended);
-        let to = self.query.due_to.map_or(self.to, Position::start_of).min(self.to);
+        let to = self.query.due_to.map_or(self.to, Position::first_possible_at).min(self.to);
         (self.includes_ended && from < to).then_some((from, to))
     }
 
     fn needs_runs(&self) -> bool {
-        self.query.labels.is_empty() && self.query.includes_state(Outcome::Completed)
+        self.query.labels.is_empty() && self.query.includes_state(TriggerStatus::Completed)
     }
 
     /// Skips to the first row, by reading only keys. Returns false if there is none.
-    pub fn seek(&mut self, store: &dyn Read) -> Result<bool, StoreError> {
+    pub fn seek_first_row(&mut self, store: &dyn Read) -> Result<bool, StoreError> {
         let lane = self.lane;
         let mut first = self.to;
         let mut visit = |key: &[u8], _: &[u8]| {
-            let run =
-                || keys::run_fields(key).map(|(due, index, _)| Position { due, generation: Generation::new(index, 0) });
+            let run = || {
+                keys::decode_run_key(key).map(|(due, index, _)| Position { due, generation: Generation::new(index, 0) })
+            };
             first = first.min(keys::position_of(key).or_else(run).unwrap_or(Position::MIN));
             ControlFlow::Break(())
         };
@@ -209,7 +213,11 @@ impl<'a> LaneScan<'a> {
             store.scan(&keys::trigger(lane, from), &keys::trigger(lane, to), &mut visit)?;
         }
         if let Some((from, to)) = self.ended_range() {
-            store.scan(&keys::history(lane, from), &keys::history(lane, to), &mut visit)?;
+            store.scan(
+                &keys::individually_ended_index(lane, from),
+                &keys::individually_ended_index(lane, to),
+                &mut visit,
+            )?;
         }
         if let Some((from, to)) = self.ended_range().filter(|_| self.needs_runs()) {
             store.scan(&keys::first_run_key_for(lane, from), &keys::first_run_key_for(lane, to), &mut visit)?;
@@ -234,7 +242,8 @@ impl<'a> LaneScan<'a> {
                 .iter()
                 .map(|row| row.0)
                 .take_while(|position| self.marks().has_fired(*position, self.watermark));
-            let mut is_completed = completed_in_runs(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
+            let mut is_completed =
+                completed_in_run_flags(store, lane, &fired_positions.collect::<Vec<_>>())?.into_iter();
             rows_read = trigger_rows.len();
             let unfinished_rows = trigger_rows.into_iter().filter(|_| is_completed.next() != Some(true));
             sources.extend(unfinished_rows.map(|(position, value)| (position, TriggerSource::Row(value))));
@@ -246,15 +255,21 @@ impl<'a> LaneScan<'a> {
         if let Some((from, to)) = self.ended_range() {
             // A history row at the position of a run's trigger means that its id was scheduled again. The history row
             // must replace the run's item, so it is read last.
-            let (history_rows, end) =
-                self.read_rows_by_position(store, &keys::history(lane, from), &keys::history(lane, to))?;
+            let (history_rows, end) = self.read_rows_by_position(
+                store,
+                &keys::individually_ended_index(lane, from),
+                &keys::individually_ended_index(lane, to),
+            )?;
             sources.extend(history_rows.into_iter().map(|(position, value)| (position, TriggerSource::History(value))));
             table_ends.extend(end);
         }
         table_ends.extend(sources.keys().nth(self.chunk_size - 1).filter(|_| sources.len() > self.chunk_size));
         let end = table_ends.into_iter().min();
-        let mut chunk =
-            ScanChunk { views: Vec::new(), rows_read: rows_read.max(sources.len()).clamp(1, self.chunk_size), end };
+        let mut chunk = ScanChunk {
+            views: Vec::new(),
+            rows_read: rows_read.max(sources.len()).clamp(1, self.chunk_size),
+            resume_after: end,
+        };
         let mut fire_records = FireRecordReader::new(lane);
         for (position, source) in sources.into_iter().take_while(|(position, _)| end.is_none_or(|end| *position <= end))
         {
@@ -277,7 +292,7 @@ impl<'a> LaneScan<'a> {
         let mut bytes = 0;
         let mut end = None;
         try_scan(store, from, to, |key, value| {
-            let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
+            let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
             if rows.len() == self.chunk_size || bytes >= CHUNK_BYTES {
                 end = rows.last().map(|(last, _)| *last);
                 return Ok(ControlFlow::Break(()));
@@ -306,7 +321,8 @@ impl<'a> LaneScan<'a> {
             &keys::first_run_key_for(self.lane, to),
             |key, value| {
                 // These are the log indexes of the entries that scheduled the run's triggers, and that completed them.
-                let (due, scheduling_index, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+                let (due, scheduling_index, completing_index) =
+                    keys::decode_run_key(key).ok_or_else(|| corrupt_row_error("run"))?;
                 if count >= self.chunk_size && last_due_and_entry != Some((due, scheduling_index)) {
                     end = last_due_and_entry;
                     return Ok(ControlFlow::Break(()));
@@ -321,7 +337,7 @@ impl<'a> LaneScan<'a> {
                 Ok(ControlFlow::Continue(()))
             },
         )?;
-        let last_place = Generation::COMMANDS_PER_ENTRY_MAX - 1;
+        let last_place = Generation::GENERATIONS_PER_ENTRY_MAX - 1;
         Ok(end
             .map(|(due, scheduling_index)| Position { due, generation: Generation::new(scheduling_index, last_place) }))
     }
@@ -340,29 +356,31 @@ impl<'a> LaneScan<'a> {
         match source {
             TriggerSource::Row(value) => {
                 let (id, trigger) = decode_trigger(&value)?;
-                let receipt = if !self.is_in_due_order() {
-                    let outcome = if lane.class() == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
+                let receipt = if !self.positions_match_due_times() {
+                    let outcome =
+                        if lane.class() == Class::Dead { TriggerStatus::DeadLettered } else { TriggerStatus::Retrying };
                     trigger_state::failed_attempt_receipt(position, trigger_state::attempt_progress(&trigger)?, outcome)
                 } else if lane.class() == Class::Blocked || !self.marks().has_fired(position, self.watermark) {
                     trigger_state::scheduled_receipt(position, &trigger)
                 } else {
-                    trigger_state::fired_receipt(position, fire_records.firing_of(store, position)?)
+                    trigger_state::fired_receipt(position, fire_records.entry_that_fired(store, position)?)
                 };
                 let created = Timestamp::from_millis(trigger.created_ms);
                 assemble_view(topic, &id, lane, position, created, Some(trigger), receipt).map(Some)
             }
             TriggerSource::Run { run, .. } if run.visible_until <= current_time => Ok(None),
             TriggerSource::Run { completing_index, run } => {
-                let id =
-                    run.find_item(position.generation.place_in_entry()).and_then(|(group, item)| group.ids.get(item));
-                let id = id.ok_or_else(|| corrupt("run"))?;
+                let id = run
+                    .find_group_and_index(position.generation.place_in_entry())
+                    .and_then(|(group, item)| group.ids.get(item));
+                let id = id.ok_or_else(|| corrupt_row_error("run"))?;
                 let receipt = trigger_state::run_receipt(position, completing_index, &run)?;
                 // A run stores neither the creation time nor the content of its triggers.
                 assemble_view(topic, id, lane, position, Timestamp::MIN, None, receipt).map(Some)
             }
             TriggerSource::History(_) if position.generation < self.oldest_ended.generation => Ok(None),
             TriggerSource::History(value) => {
-                let id = trigger_id(&value)?;
+                let id = decode_trigger_id(&value)?;
                 let Some(record) = IdRecord::load(store, IdHash::of(&topic.namespace, id))? else { return Ok(None) };
                 // The id may have been reused.
                 let is_same_trigger =
@@ -370,8 +388,8 @@ impl<'a> LaneScan<'a> {
                 let Some(stored) = record.extras.final_receipt.as_ref().filter(|_| is_same_trigger) else {
                     return Ok(None);
                 };
-                let view = assemble_view(topic, id, lane, position, record.created, None, stored.receipt()?)?;
-                Ok(Some(view.with_history(decode_history(&value)?)))
+                let view = assemble_view(topic, id, lane, position, record.created, None, stored.to_receipt()?)?;
+                Ok(Some(view.with_history(decode_ended_details(&value)?)))
             }
         }
     }

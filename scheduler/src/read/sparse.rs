@@ -50,7 +50,7 @@ pub(crate) fn visit_ranges<const N: usize>(
 }
 
 /// Visits the trigger rows at these ascending positions of a lane, each with the index of its position.
-pub(crate) fn visit_triggers(
+pub(crate) fn visit_triggers_at_positions(
     store: &dyn Read,
     lane: LaneId,
     positions: impl Iterator<Item = Position>,

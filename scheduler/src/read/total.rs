@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::overlay::decode_counter;
-use crate::reply::Outcome;
+use crate::reply::TriggerStatus;
 use crate::state::topics::Topics;
 use crate::store::{Read, StoreError, break_if};
 use crate::time::{Delay, Timestamp};
@@ -31,20 +31,20 @@ pub struct Total {
 pub fn count_matches(
     store: &dyn Read,
     query: &ListQuery,
-    not_due: impl Fn(LaneId) -> u64,
+    not_due_count_of: impl Fn(LaneId) -> u64,
     mut rows_max: usize,
 ) -> Result<Total, StoreError> {
     let topics = Topics::load(store)?;
     let has_range = query.due_from.is_some() || query.due_to.is_some();
-    let needs_rows =
-        !query.labels.is_empty() || query.dead_letters.as_ref().is_some_and(|filter| *filter != Default::default());
-    let wants_scheduled = query.includes_state(Outcome::Scheduled);
-    let wants_fired = query.includes_state(Outcome::Fired);
+    let needs_rows = !query.labels.is_empty()
+        || query.dead_letter_filter.as_ref().is_some_and(|filter| *filter != Default::default());
+    let wants_scheduled = query.includes_state(TriggerStatus::Scheduled);
+    let wants_fired = query.includes_state(TriggerStatus::Fired);
     // Whole minutes in the future have counters, and none of their triggers has fired or was delayed by links. A
     // delayed trigger is due at most 1 ms after the watermark, so the future begins 2 ms after it.
     let earliest = meta(store)?.watermark().after(Delay::from_millis(2)).max(query.due_from.unwrap_or(Timestamp::MIN));
-    let first_minute = keys::minute_of(earliest.after(Delay::from_millis(59_999)));
-    let end_minute = keys::minute_of(query.due_to.unwrap_or(Timestamp::MAX));
+    let first_minute = keys::start_of_minute(earliest.after(Delay::from_millis(59_999)));
+    let end_minute = keys::start_of_minute(query.due_to.unwrap_or(Timestamp::MAX));
     let mut sum = Total::default();
     let mut scans = Vec::new();
     let mut counter_lanes = BTreeSet::new();
@@ -55,7 +55,7 @@ pub fn count_matches(
         if scan.unfinished_count > 0 && !needs_rows && !has_range {
             // The filter is only on states, so the lane's counter and the wheel give the count of unfinished triggers.
             let unfinished_count = std::mem::take(&mut remaining_scan.unfinished_count);
-            let not_due = not_due(scan.lane);
+            let not_due = not_due_count_of(scan.lane);
             sum.count += match scan.marks().released {
                 _ if !scan.lane.class().is_first_attempt() || wants_scheduled && wants_fired => unfinished_count,
                 None if wants_scheduled => not_due,
@@ -63,7 +63,7 @@ pub fn count_matches(
                 // In a paused or rate-limited lane, a due trigger may not have fired, and the wheel cannot tell. Few
                 // have fired, so those are read.
                 Some(_) => {
-                    let query = ListQuery { states: vec![Outcome::Fired], ..query.clone() };
+                    let query = ListQuery { states: vec![TriggerStatus::Fired], ..query.clone() };
                     // With `drop` as the visitor, the triggers are only counted.
                     let fired_total = visit_all(store, vec![scan.unfinished_matching(&query)], rows_max, drop)?;
                     sum.is_lower_bound |= fired_total.is_lower_bound;
@@ -77,7 +77,7 @@ pub fn count_matches(
             };
         } else if scan.unfinished_count > 0
             && !needs_rows
-            && scan.is_in_due_order()
+            && scan.positions_match_due_times()
             && wants_scheduled
             && first_minute < end_minute
         {
@@ -87,8 +87,8 @@ pub fn count_matches(
             scan.includes_ended = false;
             let mut leading_edge = scan;
             let mut trailing_edge = scan;
-            leading_edge.to = Position::start_of(first_minute);
-            trailing_edge.from = Position::start_of(end_minute);
+            leading_edge.to = Position::first_possible_at(first_minute);
+            trailing_edge.from = Position::first_possible_at(end_minute);
             scans.extend([leading_edge, trailing_edge]);
         }
         if remaining_scan.unfinished_count > 0 || remaining_scan.includes_ended {
@@ -115,8 +115,8 @@ fn sum_minutes(
     if lanes.is_empty() {
         return Ok(sum);
     }
-    let first_key = keys::minute_counter(from, LaneId::default());
-    store.scan(&first_key, &keys::minute_counter(to, LaneId::default()), &mut |key, value| {
+    let first_key = keys::due_in_minute_counter(from, LaneId::default());
+    store.scan(&first_key, &keys::due_in_minute_counter(to, LaneId::default()), &mut |key, value| {
         sum.is_lower_bound = rows_max == 0;
         if keys::minute_counter_fields(key).is_some_and(|(_, lane)| lanes.contains(&lane)) {
             sum.count += u64::try_from(decode_counter(value)).unwrap_or(0);
@@ -152,7 +152,7 @@ fn visit_all(
             let chunk = scan.read_chunk(store, rows_per_lane)?;
             // `rows_read` is at least 1. Subtract 1 for a scan that has ended, so that empty lanes do not use up the
             // limit.
-            rows += chunk.rows_read - 1 + usize::from(chunk.end.is_some());
+            rows += chunk.rows_read - 1 + usize::from(chunk.resume_after.is_some());
             count += chunk.views.len() as u64;
             chunk.views.into_iter().for_each(&mut visit);
         }

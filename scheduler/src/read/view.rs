@@ -5,8 +5,8 @@ use prost::Message;
 
 use crate::keys::IdHash;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
-use crate::record::{History, IdRecord, Trigger, corrupt};
-use crate::reply::{ChildCounts, Outcome, Receipt, Reply};
+use crate::record::{EndedTriggerDetails, IdRecord, Trigger, corrupt_row_error};
+use crate::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, PartitionState, TriggerState};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
@@ -23,9 +23,9 @@ pub struct TriggerView {
     /// The topic's number in this partition.
     pub topic_id: TopicId,
     /// The priority that it was scheduled with. Always a class of first attempts.
-    pub class: Class,
+    pub first_attempt_class: Class,
     /// The public API shows `Retrying` as FIRED.
-    pub state: Outcome,
+    pub state: TriggerStatus,
     /// Its current lane. For an ended trigger, the lane of its first attempt.
     pub lane: LaneId,
     /// Its position in that lane. For an ended trigger, its due time and generation.
@@ -73,7 +73,7 @@ impl TriggerView {
         let link_bytes = content.and_then(|trigger| trigger.links.as_deref()).map_or(0, |links| {
             links.encoded_len() + links.dependencies.iter().map(|dependency| 2 * dependency.id.len()).sum::<usize>()
         });
-        let holders = self.blocked_by.iter().flat_map(|blocked| &blocked.key_holders).map(|id| id.len() + 4);
+        let holders = self.blocked_by.iter().flat_map(|blocked| &blocked.slot_holder_ids).map(|id| id.len() + 4);
         content_bytes
             + link_bytes
             + holders.sum::<usize>()
@@ -84,7 +84,7 @@ impl TriggerView {
     }
 
     /// Adds the content of its history row.
-    pub(super) fn with_history(self, history: History) -> Self {
+    pub(super) fn with_history(self, history: EndedTriggerDetails) -> Self {
         TriggerView {
             output: history.output,
             last_error: history.error,
@@ -96,13 +96,13 @@ impl TriggerView {
 }
 
 /// Returns a trigger by id, or `None` if it does not exist or its retention has passed.
-pub fn get(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<TriggerView>, StoreError> {
-    get_at(store, namespace, id, Timestamp::MIN)
+pub fn get_trigger(store: &dyn Read, namespace: &str, id: &str) -> Result<Option<TriggerView>, StoreError> {
+    get_if_retained_at(store, namespace, id, Timestamp::MIN)
 }
 
-/// Like [`get`], but evaluates retention at `current_time` if that is later than the watermark. The watermark does not
-/// advance on an idle partition.
-pub fn get_at(
+/// Like [`get_trigger`], but evaluates retention at `current_time` if that is later than the watermark. The watermark
+/// does not advance on an idle partition.
+pub fn get_if_retained_at(
     store: &dyn Read,
     namespace: &str,
     id: &str,
@@ -114,14 +114,15 @@ pub fn get_at(
         lane_marks: lane_marks(store, record.lane)?,
         cache: None,
     };
-    let Some(state) = trigger_state::state_of(store, partition, &record)? else { return Ok(None) };
+    let Some(state) = trigger_state::state_if_retained(store, partition, &record)? else { return Ok(None) };
     if state.has_ended()
         && current_time > partition.watermark
-        && trigger_state::state_of(store, PartitionState { watermark: current_time, ..partition }, &record)?.is_none()
+        && trigger_state::state_if_retained(store, PartitionState { watermark: current_time, ..partition }, &record)?
+            .is_none()
     {
         return Ok(None);
     }
-    let Some(topic) = topic(store, record.lane.topic())? else { return Err(corrupt("topic")) };
+    let Some(topic) = topic(store, record.lane.topic())? else { return Err(corrupt_row_error("topic")) };
     view(store, &topic, id, &record, &state).map(Some)
 }
 
@@ -153,7 +154,7 @@ pub fn has_fingerprint(
     let mut later_requests = record.extras.recent_requests.iter().chain(record.extras.latest_replacement.as_deref());
     let is_known =
         record.fingerprint == fingerprint || later_requests.any(|request| request.fingerprint == fingerprint);
-    Ok(is_known && get_at(store, namespace, id, current_time)?.is_some())
+    Ok(is_known && get_if_retained_at(store, namespace, id, current_time)?.is_some())
 }
 
 /// Returns the view of a trigger whose state is known.
@@ -171,12 +172,12 @@ pub(super) fn view(
         (TriggerState::Retrying, Some(trigger)) => trigger_state::failed_attempt_receipt(
             record.position,
             trigger_state::attempt_progress(trigger)?,
-            Outcome::Retrying,
+            TriggerStatus::Retrying,
         ),
         (TriggerState::Dead, Some(trigger)) => trigger_state::failed_attempt_receipt(
             record.position,
             trigger_state::attempt_progress(trigger)?,
-            Outcome::DeadLettered,
+            TriggerStatus::DeadLettered,
         ),
         _ => trigger_state::current_receipt(store, record, state)?,
     };
@@ -198,26 +199,26 @@ pub(super) fn assemble_view(
     content: Option<Trigger>,
     receipt: Receipt,
 ) -> Result<TriggerView, StoreError> {
-    let progress = content.as_ref().and_then(|trigger| trigger.progress.as_ref());
+    let progress = content.as_ref().and_then(|trigger| trigger.attempt_history.as_ref());
     let class = match (progress, content.as_ref().and_then(|trigger| trigger.links.as_ref())) {
         (Some(progress), _) => {
-            Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?
+            Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?
         }
         (None, Some(links)) if lane.class() == Class::Blocked => links.first_attempt_class()?,
         (None, _) => lane.class(),
     };
     let failed_attempts = match (progress, receipt.outcome) {
         (Some(progress), _) => progress.failed_attempts,
-        (None, Outcome::Completed) => receipt.attempt.saturating_sub(1),
+        (None, TriggerStatus::Completed) => receipt.attempt.saturating_sub(1),
         (None, _) => receipt.attempt,
     };
-    let requested = content.as_ref().and_then(|trigger| trigger.requested_due(receipt.due));
+    let requested = content.as_ref().and_then(|trigger| trigger.requested_due_if_earlier(receipt.due));
     Ok(TriggerView {
         namespace: topic.namespace.clone(),
         id: id.to_owned(),
         topic: topic.name.clone(),
         topic_id: topic.id,
-        class,
+        first_attempt_class: class,
         state: receipt.outcome,
         lane,
         position,
@@ -226,7 +227,7 @@ pub(super) fn assemble_view(
         generation: position.generation,
         failed_attempts,
         created,
-        retry_at: (receipt.outcome == Outcome::Retrying).then_some(position.due),
+        retry_at: (receipt.outcome == TriggerStatus::Retrying).then_some(position.due),
         last_error: progress.map(|progress| progress.error.clone()).unwrap_or_default(),
         content,
         receipt,

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::record::links::{self, Parent};
-use crate::record::{IdRecord, corrupt, trigger_id};
+use crate::record::links::{self, ParentRow};
+use crate::record::{IdRecord, corrupt_row_error, decode_trigger_id};
 use crate::store::{Read, StoreError, first_row, scan_table};
 use crate::time::Timestamp;
 
@@ -18,10 +18,10 @@ pub fn first_blocked(
     from: Timestamp,
     to: Timestamp,
 ) -> Result<Option<(Timestamp, String)>, StoreError> {
-    let key = |due| keys::trigger(LaneId::new(topic, Class::Blocked), Position::start_of(due));
+    let key = |due| keys::trigger(LaneId::new(topic, Class::Blocked), Position::first_possible_at(due));
     first_row(store, &key(from.min(to)), &key(to), |key, value| {
-        let position = keys::position_of(key).ok_or_else(|| corrupt("trigger"))?;
-        Ok((position.due, trigger_id(value)?.to_owned()))
+        let position = keys::position_of(key).ok_or_else(|| corrupt_row_error("trigger"))?;
+        Ok((position.due, decode_trigger_id(value)?.to_owned()))
     })
 }
 
@@ -35,7 +35,7 @@ pub fn oldest_unclosed_parents(
 ) -> Result<Vec<(String, Timestamp)>, StoreError> {
     let mut oldest = BTreeSet::new();
     scan_table(store, keys::PARENT_ROW, |_, value| {
-        let parent: Parent = links::decode(value)?;
+        let parent: ParentRow = links::decode(value)?;
         if parent.namespace == namespace && !parent.counts.closed {
             oldest.insert((parent.first_generation, parent.id));
         }
@@ -45,7 +45,7 @@ pub fn oldest_unclosed_parents(
         Ok(())
     })?;
     let with_time = |(_, id): (u64, String)| {
-        let row = store.get(&keys::id(IdHash::of(namespace, &id)))?.ok_or_else(|| corrupt("link"))?;
+        let row = store.get(&keys::id(IdHash::of(namespace, &id)))?.ok_or_else(|| corrupt_row_error("link"))?;
         Ok((id, IdRecord::decode(&row)?.created))
     };
     oldest.into_iter().map(with_time).collect()

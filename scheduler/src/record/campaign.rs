@@ -25,7 +25,7 @@ pub struct Campaign {
     pub completed: u64,
     /// Dead letters that were dropped, or that a new trigger with the same id has replaced.
     #[prost(uint64, tag = "4")]
-    pub dropped: u64,
+    pub dropped_dead_letters: u64,
     /// Triggers that were cancelled or aborted.
     #[prost(uint64, tag = "5")]
     pub cancelled: u64,
@@ -45,10 +45,10 @@ impl Campaign {
 
     /// Returns whether it counts no trigger.
     pub fn is_empty(&self) -> bool {
-        [self.unfinished(), self.completed, self.dropped, self.cancelled] == [0; 4]
+        [self.unfinished(), self.completed, self.dropped_dead_letters, self.cancelled] == [0; 4]
     }
 
-    pub fn is_visible(&self, watermark: Timestamp) -> bool {
+    pub fn is_within_retention(&self, watermark: Timestamp) -> bool {
         self.visible_until.is_none_or(|until| until > watermark.as_millis())
     }
 

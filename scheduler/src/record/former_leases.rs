@@ -40,7 +40,7 @@ impl LeaseDurationHistory {
     }
 
     /// Returns the longest former lease that work with this due time may have been delivered with, or zero.
-    pub fn longest_for_due_time(&self, due: Timestamp) -> Delay {
+    pub fn longest_former_lease_for(&self, due: Timestamp) -> Delay {
         let former = self.0.iter().find(|former| due.as_millis() <= former.until_ms);
         former.map_or(Delay::ZERO, |former| Delay::from_millis(former.lease_ms))
     }
@@ -65,7 +65,7 @@ mod tests {
             }
             for (due, expected) in (0..).zip(expected) {
                 assert_eq!(
-                    leases.longest_for_due_time(Timestamp::from_millis(due)).as_millis(),
+                    leases.longest_former_lease_for(Timestamp::from_millis(due)).as_millis(),
                     *expected,
                     "{changes:?} at {due}"
                 );

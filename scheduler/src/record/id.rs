@@ -9,7 +9,7 @@ use crate::lane::{Class, LaneId, Position};
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
-use super::{FORMAT, FieldReader, StoredReceipt, corrupt};
+use super::{FORMAT_VERSION, FieldReader, StoredReceipt, corrupt_row_error};
 
 /// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,7 +86,7 @@ pub struct FirstVersion {
 pub struct PastRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub request_id: Bytes,
-    /// The kind of command, by its number in [`Kind`](crate::command::Kind).
+    /// The kind of command, by its number in [`CommandKind`](crate::command::CommandKind).
     #[prost(uint32, tag = "2")]
     pub kind: u32,
     #[prost(message, optional, tag = "3")]
@@ -106,7 +106,7 @@ pub struct PastRequest {
 impl IdRecord {
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(46 + self.extras.encoded_len());
-        value.extend_from_slice(&[FORMAT, self.stage as u8]);
+        value.extend_from_slice(&[FORMAT_VERSION, self.stage as u8]);
         value.extend_from_slice(&self.lane.number().to_be_bytes());
         value.extend_from_slice(&self.position.due.as_millis().to_be_bytes());
         value.extend_from_slice(&self.position.generation.number().to_be_bytes());
@@ -128,7 +128,7 @@ impl IdRecord {
             fingerprint: fields.u64()?,
             created: Timestamp::from_millis(fields.u64()?),
             visible_until: Timestamp::from_millis(fields.u64()?),
-            extras: IdExtras::decode(fields.rest).map_err(|_| corrupt("id"))?,
+            extras: IdExtras::decode(fields.rest).map_err(|_| corrupt_row_error("id"))?,
         })
     }
 
@@ -149,9 +149,9 @@ impl IdRecord {
             2 => Stage::Dead,
             3 => Stage::Ended,
             4 => Stage::Blocked,
-            _ => return Err(corrupt("id")),
+            _ => return Err(corrupt_row_error("id")),
         };
-        let lane = LaneId::from_number(fields.u32()?).ok_or_else(|| corrupt("id"))?;
+        let lane = LaneId::from_number(fields.u32()?).ok_or_else(|| corrupt_row_error("id"))?;
         let is_lane_valid = match stage {
             Stage::Live | Stage::Ended => lane.class().is_first_attempt(),
             Stage::Retry => lane.class().is_retry(),
@@ -159,7 +159,7 @@ impl IdRecord {
             Stage::Blocked => lane.class() == Class::Blocked,
         };
         if !is_lane_valid {
-            return Err(corrupt("id"));
+            return Err(corrupt_row_error("id"));
         }
         Ok((stage, lane, fields.position()?))
     }

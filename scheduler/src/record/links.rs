@@ -10,13 +10,13 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::command::{Children, Concurrency};
+use crate::command::{Concurrency, ParentOptions};
 use crate::lane::{Class, Position};
-use crate::reply::{ChildCounts, Outcome};
+use crate::reply::{ChildCounts, TriggerStatus};
 use crate::store::{Read, StoreError};
 
 use super::receipt::{outcome_from_number, outcome_number};
-use super::{corrupt, decode_message, encode_message};
+use super::{corrupt_row_error, decode_message, encode_message};
 
 /// The label that the server adds to a child, with the id of its parent.
 pub const PARENT_LABEL: &str = "parent";
@@ -42,8 +42,8 @@ pub struct TriggerLinks {
     pub parent: String,
     /// Set for a parent.
     #[prost(message, optional, tag = "7")]
-    pub children: Option<Children>,
-    /// The counts of its children once they are final. Until then they are in a [`Parent`] row.
+    pub parent_options: Option<ParentOptions>,
+    /// The counts of its children once they are final. Until then they are in a [`ParentRow`] row.
     #[prost(message, optional, tag = "8")]
     pub final_child_counts: Option<ChildCounts>,
     #[prost(message, optional, tag = "9")]
@@ -68,12 +68,12 @@ impl TriggerLinks {
     }
 
     /// Returns whether it waits for a dependency or for children. It asks for a slot of its key only afterwards.
-    pub fn waits_for_triggers(&self) -> bool {
+    pub fn waits_for_dependencies_or_children(&self) -> bool {
         self.dependencies.iter().any(Dependency::is_awaited) || self.waits_for_children()
     }
 
     pub fn waits_for_children(&self) -> bool {
-        self.children.is_some() && self.final_child_counts.is_none()
+        self.parent_options.is_some() && self.final_child_counts.is_none()
     }
 
     /// Returns the index of the dependency with this id, if it still waits for it.
@@ -87,7 +87,7 @@ impl TriggerLinks {
     }
 
     pub fn first_attempt_class(&self) -> Result<Class, StoreError> {
-        Class::from_priority(self.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))
+        Class::from_priority(self.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))
     }
 }
 
@@ -96,7 +96,7 @@ impl TriggerLinks {
 pub struct Dependency {
     #[prost(string, tag = "1")]
     pub id: String,
-    /// The stored number of its [`Outcome`]. 0 while the dependent waits for it.
+    /// The stored number of its [`TriggerStatus`]. 0 while the dependent waits for it.
     #[prost(uint32, tag = "2")]
     pub outcome_number: u32,
     /// Copied from the row that records the dependency's end, so it may be encrypted.
@@ -112,7 +112,7 @@ impl Dependency {
         Dependency { id, ..Dependency::default() }
     }
 
-    pub fn ended(id: String, outcome: Outcome, output: Bytes) -> Self {
+    pub fn ended(id: String, outcome: TriggerStatus, output: Bytes) -> Self {
         Dependency { id, outcome_number: outcome_number(outcome), output, output_omitted: false }
     }
 
@@ -121,7 +121,7 @@ impl Dependency {
     }
 
     /// Returns its outcome, or `None` while the dependent waits for it.
-    pub fn outcome(&self) -> Option<Outcome> {
+    pub fn outcome(&self) -> Option<TriggerStatus> {
         outcome_from_number(self.outcome_number).filter(|_| !self.is_awaited())
     }
 }
@@ -140,7 +140,7 @@ pub struct Dependent {
 
 /// The row of a parent that accepts children. It is deleted when the counts become final, or the parent ends.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Parent {
+pub struct ParentRow {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -154,7 +154,7 @@ pub struct Parent {
     pub counts: ChildCounts,
 }
 
-impl Parent {
+impl ParentRow {
     /// Returns whether this trigger is its child. The id is not enough, because an earlier parent may have had the same
     /// one. A child of that parent was linked before this parent's first generation.
     pub fn has_child(&self, child: &TriggerLinks) -> bool {
@@ -198,7 +198,7 @@ pub struct ConcurrencyKeyMember {
     pub first_generation: u64,
     /// The holder is known to have fired, so it never yields its slot.
     #[prost(bool, tag = "4")]
-    pub has_fired: bool,
+    pub is_known_to_have_fired: bool,
 }
 
 impl ConcurrencyKeyMember {
@@ -252,7 +252,7 @@ pub struct DependencyEnding {
     pub dependents: Vec<Dependent>,
 }
 
-/// Encodes a [`Parent`], [`ConcurrencyKey`], [`QueuedTrigger`] or [`FollowUp`] row.
+/// Encodes a [`ParentRow`], [`ConcurrencyKey`], [`QueuedTrigger`] or [`FollowUp`] row.
 pub fn encode(row: &impl Message) -> Vec<u8> {
     encode_message(row)
 }

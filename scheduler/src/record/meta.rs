@@ -5,7 +5,7 @@ use crate::reply::FiringEntry;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, FieldReader, decode_message, encode_message, encode_u64};
+use super::{FORMAT_VERSION, FieldReader, decode_message, encode_message, encode_u64};
 
 /// The partition's metadata.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
@@ -28,12 +28,12 @@ pub struct Meta {
     /// Where the pruning of fire records continues. 0 means at the oldest record.
     #[prost(uint64, tag = "6")]
     pub prune_from_ms: u64,
-    /// The stored follow-ups have every sequence number from this one to before `follow_ups_end`. Both are 0 if there
-    /// are none. Since feature level 4.
+    /// The stored follow-ups have every sequence number from this one to before `stored_follow_ups_end`. Both are 0 if
+    /// there are none. Since feature level 4.
     #[prost(uint64, tag = "7")]
-    pub follow_ups_start: u64,
+    pub stored_follow_ups_start: u64,
     #[prost(uint64, tag = "8")]
-    pub follow_ups_end: u64,
+    pub stored_follow_ups_end: u64,
 }
 
 /// The progress of the sweep, which deletes expired rows. A pass spans several entries, so its progress is part of the
@@ -73,7 +73,7 @@ pub(crate) fn encode_fire_record(index: u64) -> Vec<u8> {
     encode_u64(index)
 }
 
-pub(crate) fn decode_fire_record(value: &[u8]) -> Result<u64, StoreError> {
+pub(crate) fn decode_fire_record_index(value: &[u8]) -> Result<u64, StoreError> {
     FieldReader::new("fired", value)?.u64()
 }
 
@@ -88,15 +88,15 @@ pub(crate) fn decode_erasure_time(value: &[u8]) -> Result<Timestamp, StoreError>
 
 /// Encodes a release, a range of a paused or rate-limited lane that was allowed to fire: its exclusive lower position,
 /// and the entry that fired it.
-pub(crate) fn encode_release(lower: Position, fired: FiringEntry) -> Vec<u8> {
-    let mut value = vec![FORMAT];
+pub(crate) fn encode_released_range(lower: Position, fired: FiringEntry) -> Vec<u8> {
+    let mut value = vec![FORMAT_VERSION];
     for field in [lower.due.as_millis(), lower.generation.number(), fired.time.as_millis(), fired.index] {
         value.extend_from_slice(&field.to_be_bytes());
     }
     value
 }
 
-pub(crate) fn decode_release(value: &[u8]) -> Result<(Position, FiringEntry), StoreError> {
+pub(crate) fn decode_released_range(value: &[u8]) -> Result<(Position, FiringEntry), StoreError> {
     let mut fields = FieldReader::new("release", value)?;
     let lower = fields.position()?;
     Ok((lower, FiringEntry { time: Timestamp::from_millis(fields.u64()?), index: fields.u64()? }))

@@ -26,19 +26,23 @@ pub use former_leases::LeaseDurationHistory;
 pub use id::{FirstVersion, IdExtras, IdRecord, PastRequest, Stage};
 pub use meta::{Meta, SweepProgress};
 pub(crate) use meta::{
-    decode_erasure_time, decode_fire_record, decode_release, encode_erasure_time, encode_fire_record, encode_release,
+    decode_erasure_time, decode_fire_record_index, decode_released_range, encode_erasure_time, encode_fire_record,
+    encode_released_range,
 };
 pub use namespace::{ALERT_TOPIC, EVERY_NAMESPACE, Namespace, SERIES_TOPIC, namespace_pause_applies_to};
 pub use receipt::StoredReceipt;
 pub(crate) use run::run_visible_until;
 pub use run::{Run, RunGroup};
 pub use topic::{LaneMarks, Topic, default_topic_settings, is_built_in_topic};
-pub(crate) use topic::{decode_deleted_version, decode_topic_number, encode_deleted_version, encode_topic_number};
-pub use trigger::{AttemptProgress, History, Trigger};
-pub(crate) use trigger::{
-    decode_history, decode_links, decode_trigger, encode_history, encode_row_prefix, encode_trigger, trigger_id,
+pub(crate) use topic::{
+    decode_highest_deleted_topic_version, decode_topic_id, encode_highest_deleted_topic_version, encode_topic_id,
 };
-pub(crate) use trigger_ref::{TriggerRef, decode_campaign};
+pub use trigger::{AttemptHistory, EndedTriggerDetails, Trigger};
+pub(crate) use trigger::{
+    decode_ended_details, decode_links, decode_trigger, decode_trigger_id, encode_ended_details, encode_format_and_id,
+    encode_trigger,
+};
+pub(crate) use trigger_ref::{TriggerRef, decode_campaign_name};
 
 use prost::Message;
 
@@ -46,37 +50,37 @@ use crate::lane::Position;
 use crate::store::StoreError;
 
 /// The only format so far.
-const FORMAT: u8 = 1;
+const FORMAT_VERSION: u8 = 1;
 
 /// Returns the error for an unreadable row. It halts the replica.
-pub(crate) fn corrupt(row_kind: &'static str) -> StoreError {
+pub(crate) fn corrupt_row_error(row_kind: &'static str) -> StoreError {
     StoreError(format!("{row_kind} row cannot be read: damaged, or of a format this build does not know"))
 }
 
 /// Checks and strips the format byte.
 fn strip_format<'a>(row_kind: &'static str, value: &'a [u8]) -> Result<&'a [u8], StoreError> {
     match value {
-        [FORMAT, rest @ ..] => Ok(rest),
-        _ => Err(corrupt(row_kind)),
+        [FORMAT_VERSION, rest @ ..] => Ok(rest),
+        _ => Err(corrupt_row_error(row_kind)),
     }
 }
 
 /// Encodes the format byte and a message.
 fn encode_message(row: &impl Message) -> Vec<u8> {
     let mut value = Vec::with_capacity(1 + row.encoded_len());
-    value.push(FORMAT);
+    value.push(FORMAT_VERSION);
     row.encode_raw(&mut value);
     value
 }
 
 /// Decodes the result of [`encode_message`]. `row` names the kind of row in the error.
 fn decode_message<T: Message + Default>(row: &'static str, value: &[u8]) -> Result<T, StoreError> {
-    T::decode(strip_format(row, value)?).map_err(|_| corrupt(row))
+    T::decode(strip_format(row, value)?).map_err(|_| corrupt_row_error(row))
 }
 
 /// Encodes the format byte and one number.
 fn encode_u64(number: u64) -> Vec<u8> {
-    [&[FORMAT][..], &number.to_be_bytes()].concat()
+    [&[FORMAT_VERSION][..], &number.to_be_bytes()].concat()
 }
 
 /// Reads fixed fields one after another.
@@ -92,7 +96,7 @@ impl<'a> FieldReader<'a> {
     }
 
     fn bytes(&mut self, count: usize) -> Result<&'a [u8], StoreError> {
-        let (field, rest) = self.rest.split_at_checked(count).ok_or_else(|| corrupt(self.row))?;
+        let (field, rest) = self.rest.split_at_checked(count).ok_or_else(|| corrupt_row_error(self.row))?;
         self.rest = rest;
         Ok(field)
     }
@@ -103,12 +107,12 @@ impl<'a> FieldReader<'a> {
 
     fn u32(&mut self) -> Result<u32, StoreError> {
         let field = self.bytes(4)?;
-        Ok(u32::from_be_bytes(field.try_into().map_err(|_| corrupt(self.row))?))
+        Ok(u32::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row))?))
     }
 
     fn u64(&mut self) -> Result<u64, StoreError> {
         let field = self.bytes(8)?;
-        Ok(u64::from_be_bytes(field.try_into().map_err(|_| corrupt(self.row))?))
+        Ok(u64::from_be_bytes(field.try_into().map_err(|_| corrupt_row_error(self.row))?))
     }
 
     fn position(&mut self) -> Result<Position, StoreError> {
@@ -128,7 +132,7 @@ mod tests {
         #[test]
         fn any_bytes_are_read_or_rejected(mut bytes in proptest::collection::vec(any::<u8>(), 0..80), plausible in any::<bool>()) {
             if plausible && !bytes.is_empty() {
-                bytes[0] = FORMAT;
+                bytes[0] = FORMAT_VERSION;
             }
             let bytes = Bytes::from(bytes);
             let _ = IdRecord::decode(&bytes);
@@ -137,10 +141,10 @@ mod tests {
             let _ = LaneMarks::decode(&bytes);
             let _ = Topic::decode(crate::lane::TopicId(1), &bytes);
             let _ = decode_trigger(&bytes);
-            let _ = (trigger_id(&bytes), decode_campaign(&bytes), campaign::Campaign::from_value(&bytes));
-            let _ = decode_fire_record(&bytes);
-            let _ = decode_release(&bytes);
-            let _ = decode_topic_number(&bytes);
+            let _ = (decode_trigger_id(&bytes), decode_campaign_name(&bytes), campaign::Campaign::from_value(&bytes));
+            let _ = decode_fire_record_index(&bytes);
+            let _ = decode_released_range(&bytes);
+            let _ = decode_topic_id(&bytes);
             let _ = run_visible_until(&bytes);
         }
     }

@@ -1,12 +1,12 @@
 //! The stored form of receipts. A receipt has a trigger's state, and the log index and time at which that was decided.
 
-use crate::command::Token;
+use crate::command::FencingToken;
 use crate::lane::Generation;
-use crate::reply::{FiringEntry, Outcome, Receipt};
+use crate::reply::{FiringEntry, Receipt, TriggerStatus};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::corrupt;
+use super::corrupt_row_error;
 
 /// A [`Receipt`] as stored in a row.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -25,7 +25,7 @@ pub struct StoredReceipt {
     /// Time of that entry, in milliseconds.
     #[prost(uint64, tag = "5")]
     pub fired_ms: u64,
-    /// Number of the [`Outcome`].
+    /// Number of the [`TriggerStatus`].
     #[prost(uint32, tag = "6")]
     pub outcome: u32,
     /// Time of the entry that decided, in milliseconds.
@@ -39,33 +39,33 @@ pub struct StoredReceipt {
     pub attempt: u32,
     /// The fencing token of the delivery that ended the trigger.
     #[prost(message, optional, tag = "10")]
-    pub token: Option<Token>,
+    pub token: Option<FencingToken>,
 }
 
 /// Outcomes by their stored numbers, which must never change. `Aborted` means stopped after it fired.
-const OUTCOMES: [Outcome; 7] = [
-    Outcome::Scheduled,
-    Outcome::Fired,
-    Outcome::Completed,
-    Outcome::Cancelled,
-    Outcome::DeadLettered,
-    Outcome::Retrying,
-    Outcome::Aborted,
+const OUTCOMES: [TriggerStatus; 7] = [
+    TriggerStatus::Scheduled,
+    TriggerStatus::Fired,
+    TriggerStatus::Completed,
+    TriggerStatus::Cancelled,
+    TriggerStatus::DeadLettered,
+    TriggerStatus::Retrying,
+    TriggerStatus::Aborted,
 ];
 
-pub(super) fn outcome_number(outcome: Outcome) -> u32 {
+pub(super) fn outcome_number(outcome: TriggerStatus) -> u32 {
     match outcome {
-        Outcome::Scheduled => 0,
-        Outcome::Fired => 1,
-        Outcome::Completed => 2,
-        Outcome::Cancelled => 3,
-        Outcome::DeadLettered => 4,
-        Outcome::Retrying => 5,
-        Outcome::Aborted => 6,
+        TriggerStatus::Scheduled => 0,
+        TriggerStatus::Fired => 1,
+        TriggerStatus::Completed => 2,
+        TriggerStatus::Cancelled => 3,
+        TriggerStatus::DeadLettered => 4,
+        TriggerStatus::Retrying => 5,
+        TriggerStatus::Aborted => 6,
     }
 }
 
-pub(super) fn outcome_from_number(number: u32) -> Option<Outcome> {
+pub(super) fn outcome_from_number(number: u32) -> Option<TriggerStatus> {
     OUTCOMES.get(usize::try_from(number).ok()?).copied()
 }
 
@@ -87,14 +87,14 @@ impl From<&Receipt> for StoredReceipt {
 }
 
 impl StoredReceipt {
-    pub fn receipt(&self) -> Result<Receipt, StoreError> {
+    pub fn to_receipt(&self) -> Result<Receipt, StoreError> {
         Ok(Receipt {
             log_index: self.log_index,
             generation: Generation::from_number(self.generation),
             due: Timestamp::from_millis(self.due_ms),
             fired: (self.fired_index > 0)
                 .then_some(FiringEntry { time: Timestamp::from_millis(self.fired_ms), index: self.fired_index }),
-            outcome: outcome_from_number(self.outcome).ok_or_else(|| corrupt("receipt"))?,
+            outcome: outcome_from_number(self.outcome).ok_or_else(|| corrupt_row_error("receipt"))?,
             decided_at: Timestamp::from_millis(self.decided_ms),
             executor: self.executor.clone(),
             attempt: self.attempt,
@@ -111,7 +111,7 @@ mod tests {
     fn outcomes_keep_their_numbers() {
         for (number, outcome) in OUTCOMES.into_iter().enumerate() {
             let stored = StoredReceipt { outcome: number as u32, ..StoredReceipt::default() };
-            let receipt = stored.receipt().unwrap();
+            let receipt = stored.to_receipt().unwrap();
             assert_eq!(receipt.outcome, outcome);
             assert_eq!(StoredReceipt::from(&receipt), stored);
         }

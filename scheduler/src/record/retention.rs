@@ -12,21 +12,21 @@ use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::store::{Read, StoreError, scan_table};
 
-use super::{IdRecord, LaneMarks, Stage, corrupt};
+use super::{IdRecord, LaneMarks, Stage, corrupt_row_error};
 
 /// The `retention_floor` of each lane in a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RetentionMarks {
-    forgotten: BTreeMap<LaneId, Position>,
+    retention_floors: BTreeMap<LaneId, Position>,
 }
 
 /// Reads the marks. `flushed` must be a state that survives a crash (a checkpoint or a completed flush), never the live
 /// store.
 pub fn read_marks(flushed: &dyn Read) -> Result<RetentionMarks, StoreError> {
     let mut marks = RetentionMarks::default();
-    scan_table(flushed, keys::LANE, |key, value| {
-        let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
-        marks.forgotten.insert(lane, LaneMarks::decode(value)?.forgotten);
+    scan_table(flushed, keys::LANE_MARKS, |key, value| {
+        let lane = keys::lane_of(key).ok_or_else(|| corrupt_row_error("lane"))?;
+        marks.retention_floors.insert(lane, LaneMarks::decode(value)?.retention_floor);
         Ok(())
     })?;
     Ok(marks)
@@ -41,7 +41,7 @@ impl RetentionMarks {
         match IdRecord::decode_location(value) {
             // A completion in a run does not change the id row, so its stage stays `Live`.
             Ok((Stage::Live, lane, position)) => {
-                self.forgotten.get(&lane).is_some_and(|&forgotten| position < forgotten)
+                self.retention_floors.get(&lane).is_some_and(|&forgotten| position < forgotten)
             }
             _ => false,
         }

@@ -7,13 +7,13 @@
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-use crate::command::Token;
+use crate::command::FencingToken;
 use crate::lane::Generation;
 use crate::reply::FiringEntry;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
-use super::{FORMAT, FieldReader, corrupt};
+use super::{FORMAT_VERSION, FieldReader, corrupt_row_error};
 
 /// Successes at one (lane, due, scheduling index), reported by one entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,10 +23,11 @@ pub struct Run {
     /// Time of the entry that reported them.
     pub decided_at: Timestamp,
     /// One group per entry that fired some of them. Only a rate-limited lane has more than one.
-    pub groups: Vec<RunGroup>,
+    pub groups_by_firing_entry: Vec<RunGroup>,
 }
 
-/// The items of a run that one entry fired. `places`, `ids` and `counter_deltas` have one element for each.
+/// The items of a run that one entry fired. `places_in_entry`, `ids` and `token_counter_deltas` have one element for
+/// each.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct RunGroup {
     /// Time of the entry that fired them, in milliseconds.
@@ -37,7 +38,7 @@ pub struct RunGroup {
     pub fired_index: u64,
     /// Their places in the entry that scheduled them, ascending within one command.
     #[prost(uint32, repeated, tag = "3")]
-    pub places: Vec<u32>,
+    pub places_in_entry: Vec<u32>,
     #[prost(string, repeated, tag = "4")]
     pub ids: Vec<String>,
     /// Run-length coded: `executors[i]` completed the next `executor_counts[i]` items.
@@ -53,7 +54,7 @@ pub struct RunGroup {
     pub term: u64,
     /// Each token counter as the difference from the previous one. The first is relative to 0.
     #[prost(sint64, repeated, tag = "9")]
-    pub counter_deltas: Vec<i64>,
+    pub token_counter_deltas: Vec<i64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -66,10 +67,10 @@ impl Run {
     /// Encodes the format byte, `visible_until`, `decided_at` and the groups, in that order.
     pub fn encode(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(64);
-        value.push(FORMAT);
+        value.push(FORMAT_VERSION);
         value.extend_from_slice(&self.visible_until.as_millis().to_be_bytes());
         value.extend_from_slice(&self.decided_at.as_millis().to_be_bytes());
-        for group in &self.groups {
+        for group in &self.groups_by_firing_entry {
             let length = group.encoded_len();
             value.reserve(1 + prost::length_delimiter_len(length) + length);
             encode_key(1, WireType::LengthDelimited, &mut value);
@@ -83,22 +84,22 @@ impl Run {
         let mut fields = FieldReader::new("run", value)?;
         let visible_until = Timestamp::from_millis(fields.u64()?);
         let decided_at = Timestamp::from_millis(fields.u64()?);
-        let groups = EncodedGroups::decode(fields.rest).map_err(|_| corrupt("run"))?.groups;
+        let groups = EncodedGroups::decode(fields.rest).map_err(|_| corrupt_row_error("run"))?.groups;
         if !groups.iter().all(RunGroup::has_matching_lengths) {
-            return Err(corrupt("run"));
+            return Err(corrupt_row_error("run"));
         }
-        Ok(Run { visible_until, decided_at, groups })
+        Ok(Run { visible_until, decided_at, groups_by_firing_entry: groups })
     }
 
     /// Returns the places of all items.
-    pub fn places(&self) -> impl Iterator<Item = u32> + '_ {
-        self.groups.iter().flat_map(|group| group.places.iter().copied())
+    pub fn places_in_entry(&self) -> impl Iterator<Item = u32> + '_ {
+        self.groups_by_firing_entry.iter().flat_map(|group| group.places_in_entry.iter().copied())
     }
 
     /// Returns the group that has this place, and the item's index in it.
-    pub fn find_item(&self, place: u16) -> Option<(&RunGroup, usize)> {
-        self.groups.iter().find_map(|group| {
-            let item = group.places.iter().position(|&item| item == u32::from(place))?;
+    pub fn find_group_and_index(&self, place: u16) -> Option<(&RunGroup, usize)> {
+        self.groups_by_firing_entry.iter().find_map(|group| {
+            let item = group.places_in_entry.iter().position(|&item| item == u32::from(place))?;
             Some((group, item))
         })
     }
@@ -106,8 +107,8 @@ impl Run {
 
 impl RunGroup {
     fn has_matching_lengths(&self) -> bool {
-        self.places.len() == self.ids.len()
-            && self.places.len() == self.counter_deltas.len()
+        self.places_in_entry.len() == self.ids.len()
+            && self.places_in_entry.len() == self.token_counter_deltas.len()
             && self.executors.len() == self.executor_counts.len()
     }
 
@@ -129,15 +130,15 @@ impl RunGroup {
     }
 
     /// Returns the fencing token of the item at this index.
-    pub fn token(&self, item: usize) -> Token {
-        let deltas = self.counter_deltas.iter().take(item + 1);
+    pub fn fencing_token(&self, item: usize) -> FencingToken {
+        let deltas = self.token_counter_deltas.iter().take(item + 1);
         let counter = deltas.fold(0u64, |counter, &delta| counter.wrapping_add_signed(delta));
-        Token { epoch: self.epoch, term: self.term, counter }
+        FencingToken { epoch: self.epoch, term: self.term, counter }
     }
 
     /// Adds an item. `counter` is from its token, and `counter_before` from that of the previous item, or 0.
     pub fn push(&mut self, generation: Generation, id: &str, executor: &str, counter: u64, counter_before: u64) {
-        self.places.push(generation.place_in_entry().into());
+        self.places_in_entry.push(generation.place_in_entry().into());
         self.ids.push(id.to_owned());
         match (self.executors.last(), self.executor_counts.last_mut()) {
             (Some(last), Some(count)) if last == executor => *count += 1,
@@ -146,7 +147,7 @@ impl RunGroup {
                 self.executor_counts.push(1);
             }
         }
-        self.counter_deltas.push(counter.wrapping_sub(counter_before) as i64);
+        self.token_counter_deltas.push(counter.wrapping_sub(counter_before) as i64);
     }
 }
 

@@ -7,7 +7,7 @@ use crate::store::StoreError;
 use crate::time::Timestamp;
 
 use super::former_leases::{FormerLeaseDuration, LeaseDurationHistory};
-use super::{ALERT_TOPIC, FORMAT, FieldReader, corrupt, decode_message, encode_message, encode_u64};
+use super::{ALERT_TOPIC, FORMAT_VERSION, FieldReader, corrupt_row_error, decode_message, encode_message, encode_u64};
 
 /// A topic of this partition.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,9 +19,9 @@ pub struct Topic {
     /// Every field is set, including the retry policy.
     pub settings: TopicSettings,
     /// The version of the settings. 0 while they are the defaults.
-    pub version: u64,
+    pub settings_version: u64,
     /// Whether the last sweep found it empty, so that its number may be reused.
-    pub idle: bool,
+    pub empty_at_last_sweep: bool,
     /// Whether it is deleted. It then has only ended triggers, and counts against no limit. The row stays until its
     /// number is reused, because those triggers refer to it. Since feature level 4.
     pub deleted: bool,
@@ -40,7 +40,7 @@ pub struct LaneMarks {
     /// Every trigger before this position has ended, and its row is deleted.
     pub floor: Position,
     /// Every trigger before this position is past its retention. Never after the floor.
-    pub forgotten: Position,
+    pub retention_floor: Position,
     /// The last position that may fire. `None` means that everything due has fired.
     pub released: Option<Position>,
 }
@@ -54,9 +54,9 @@ struct TopicRow {
     #[prost(message, optional, tag = "3")]
     settings: Option<TopicSettings>,
     #[prost(uint64, tag = "4")]
-    version: u64,
+    settings_version: u64,
     #[prost(bool, tag = "5")]
-    idle: bool,
+    empty_at_last_sweep: bool,
     #[prost(bool, tag = "6")]
     namespace_paused: bool,
     #[prost(message, optional, boxed, tag = "7")]
@@ -118,7 +118,7 @@ impl Topic {
     /// Returns whether it was ever configured, paused or resumed, and is not deleted. It is then kept even if it is
     /// empty.
     pub fn has_explicit_settings(&self) -> bool {
-        !self.deleted && (self.version > 0 || self.settings.pause_stamp > 0)
+        !self.deleted && (self.settings_version > 0 || self.settings.pause_stamp > 0)
     }
 
     /// Returns whether the topic or its namespace is paused.
@@ -142,8 +142,8 @@ impl Topic {
             namespace: self.namespace.clone(),
             name: self.name.clone(),
             settings: Some(self.settings.clone()),
-            version: self.version,
-            idle: self.idle,
+            settings_version: self.settings_version,
+            empty_at_last_sweep: self.empty_at_last_sweep,
             deleted: self.deleted,
             namespace_paused: self.namespace_paused,
             share: self.share.clone(),
@@ -159,9 +159,9 @@ impl Topic {
             id,
             namespace: row.namespace,
             name: row.name,
-            settings: row.settings.ok_or_else(|| corrupt("topic"))?,
-            version: row.version,
-            idle: row.idle,
+            settings: row.settings.ok_or_else(|| corrupt_row_error("topic"))?,
+            settings_version: row.settings_version,
+            empty_at_last_sweep: row.empty_at_last_sweep,
             deleted: row.deleted,
             namespace_paused: row.namespace_paused,
             share: row.share,
@@ -178,19 +178,19 @@ impl Topic {
 impl LaneMarks {
     /// Returns whether a row at this position has fired at this watermark.
     pub fn has_fired(&self, position: Position, watermark: Timestamp) -> bool {
-        position.due <= injected_bugs::maybe_lag_watermark(watermark)
+        position.due <= injected_bugs::watermark_unless_bug_enabled(watermark)
             && self.released.is_none_or(|released| position <= released)
     }
 
     /// Returns the last position that can have fired at this watermark.
     pub fn fired_up_to(&self, watermark: Timestamp) -> Position {
-        let due = Position::end_of(injected_bugs::maybe_lag_watermark(watermark));
+        let due = Position::last_possible_at(injected_bugs::watermark_unless_bug_enabled(watermark));
         self.released.map_or(due, |released| released.min(due))
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        let mut value = vec![FORMAT];
-        for position in [Some(self.floor), Some(self.forgotten), self.released].into_iter().flatten() {
+        let mut value = vec![FORMAT_VERSION];
+        for position in [Some(self.floor), Some(self.retention_floor), self.released].into_iter().flatten() {
             value.extend_from_slice(&position.due.as_millis().to_be_bytes());
             value.extend_from_slice(&position.generation.number().to_be_bytes());
         }
@@ -200,33 +200,33 @@ impl LaneMarks {
     pub fn decode(value: &[u8]) -> Result<Self, StoreError> {
         let mut fields = FieldReader::new("lane", value)?;
         let floor = fields.position()?;
-        let forgotten = fields.position()?;
+        let retention_floor = fields.position()?;
         let released = if fields.rest.is_empty() { None } else { Some(fields.position()?) };
-        Ok(LaneMarks { floor, forgotten, released })
+        Ok(LaneMarks { floor, retention_floor, released })
     }
 }
 
 /// Encodes the value that is stored under a topic's name.
-pub(crate) fn encode_topic_number(topic: TopicId) -> Vec<u8> {
-    let mut value = vec![FORMAT];
+pub(crate) fn encode_topic_id(topic: TopicId) -> Vec<u8> {
+    let mut value = vec![FORMAT_VERSION];
     value.extend_from_slice(&topic.0.to_be_bytes());
     value
 }
 
 /// Encodes the highest settings version of any deleted topic.
-pub(crate) fn encode_deleted_version(version: u64) -> Vec<u8> {
+pub(crate) fn encode_highest_deleted_topic_version(version: u64) -> Vec<u8> {
     encode_u64(version)
 }
 
-pub(crate) fn decode_deleted_version(value: &[u8]) -> Result<u64, StoreError> {
+pub(crate) fn decode_highest_deleted_topic_version(value: &[u8]) -> Result<u64, StoreError> {
     FieldReader::new("deleted version", value)?.u64()
 }
 
-pub(crate) fn decode_topic_number(value: &[u8]) -> Result<TopicId, StoreError> {
+pub(crate) fn decode_topic_id(value: &[u8]) -> Result<TopicId, StoreError> {
     let number = FieldReader::new("topic name", value)?.u32()?;
     // A topic's number has at most 28 bits.
     if number >= 1 << 28 {
-        return Err(corrupt("topic name"));
+        return Err(corrupt_row_error("topic name"));
     }
     Ok(TopicId(number))
 }

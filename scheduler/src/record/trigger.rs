@@ -5,13 +5,13 @@ use std::fmt::Write;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::command::{Label, LocalTime, RetryPolicy, Token};
+use crate::command::{FencingToken, Label, LocalTime, RetryPolicy};
 use crate::lane::Generation;
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
 use super::links::TriggerLinks;
-use super::{FORMAT, FieldReader, campaign, corrupt};
+use super::{FORMAT_VERSION, FieldReader, campaign, corrupt_row_error};
 
 /// The content of a trigger. Its id precedes this in the value, and its topic, class and position are in the key.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -45,7 +45,7 @@ pub struct Trigger {
     pub changed_at_plus_one: u64,
     /// Set in the retry and dead lanes, where the key no longer has the original class and due time.
     #[prost(message, optional, tag = "10")]
-    pub progress: Option<AttemptProgress>,
+    pub attempt_history: Option<AttemptHistory>,
     /// W3C trace context of the call that gave it its content, or empty. Since feature level 2.
     #[prost(string, tag = "11")]
     pub traceparent: String,
@@ -74,7 +74,7 @@ struct OnlyLinks {
 /// The details that remain after a trigger has ended individually, and not in a run. Errors call this a "history" row.
 /// As in a trigger's row, the id precedes the details. Since feature level 4.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct History {
+pub struct EndedTriggerDetails {
     /// The output of a completed trigger. It may be encrypted.
     #[prost(bytes = "bytes", tag = "1")]
     pub output: Bytes,
@@ -97,7 +97,7 @@ impl Trigger {
     }
 
     /// Returns the due time of its request, if that is earlier than `due`, the due time of its first attempt.
-    pub fn requested_due(&self, due: Timestamp) -> Option<Timestamp> {
+    pub fn requested_due_if_earlier(&self, due: Timestamp) -> Option<Timestamp> {
         let due_before_blocking = (self.blocked_ms > 0).then(|| due.as_millis().saturating_sub(self.blocked_ms));
         self.requested_due_plus_one.checked_sub(1).or(due_before_blocking).map(Timestamp::from_millis)
     }
@@ -118,7 +118,7 @@ impl Trigger {
 
 /// The history of a generation's attempts.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct AttemptProgress {
+pub struct AttemptHistory {
     /// The number of the first attempt's [`Class`](crate::lane::Class), which is the trigger's priority.
     #[prost(uint32, tag = "1")]
     pub first_attempt_class_number: u32,
@@ -141,7 +141,7 @@ pub struct AttemptProgress {
     pub executor: String,
     /// The fencing token of that attempt.
     #[prost(message, optional, tag = "8")]
-    pub token: Option<Token>,
+    pub token: Option<FencingToken>,
     /// Time of the entry that recorded the failure, in milliseconds.
     #[prost(uint64, tag = "9")]
     pub decided_ms: u64,
@@ -163,46 +163,49 @@ pub struct AttemptProgress {
 ///
 /// Panics if the id has more than 255 bytes. Commands are validated earlier.
 pub(crate) fn encode_trigger(id: &str, trigger: &Trigger) -> Vec<u8> {
-    let mut value = encode_row_prefix(id, trigger.encoded_len());
+    let mut value = encode_format_and_id(id, trigger.encoded_len());
     trigger.encode_raw(&mut value);
     value
 }
 
 /// Encodes the format byte and the id, and reserves space for `content_bytes` bytes.
-pub(crate) fn encode_row_prefix(id: &str, content_bytes: usize) -> Vec<u8> {
+pub(crate) fn encode_format_and_id(id: &str, content_bytes: usize) -> Vec<u8> {
     let length = u8::try_from(id.len()).unwrap_or_else(|_| panic!("id of {} bytes", id.len()));
     let mut value = Vec::with_capacity(2 + id.len() + content_bytes);
-    value.extend_from_slice(&[FORMAT, length]);
+    value.extend_from_slice(&[FORMAT_VERSION, length]);
     value.extend_from_slice(id.as_bytes());
     value
 }
 
-pub(crate) fn encode_history(id: &str, history: &History) -> Vec<u8> {
-    let mut value = encode_row_prefix(id, history.encoded_len());
+pub(crate) fn encode_ended_details(id: &str, history: &EndedTriggerDetails) -> Vec<u8> {
+    let mut value = encode_format_and_id(id, history.encoded_len());
     history.encode_raw(&mut value);
     value
 }
 
-pub(crate) fn decode_history(value: &Bytes) -> Result<History, StoreError> {
-    History::decode(value.slice(2 + trigger_id(value)?.len()..)).map_err(|_| corrupt("history"))
+pub(crate) fn decode_ended_details(value: &Bytes) -> Result<EndedTriggerDetails, StoreError> {
+    EndedTriggerDetails::decode(value.slice(2 + decode_trigger_id(value)?.len()..))
+        .map_err(|_| corrupt_row_error("history"))
 }
 
 /// Decodes only the links of a trigger's row.
 pub(crate) fn decode_links(value: &[u8]) -> Result<Option<Box<TriggerLinks>>, StoreError> {
-    Ok(OnlyLinks::decode(&value[2 + trigger_id(value)?.len()..]).map_err(|_| corrupt("trigger"))?.links)
+    Ok(OnlyLinks::decode(&value[2 + decode_trigger_id(value)?.len()..])
+        .map_err(|_| corrupt_row_error("trigger"))?
+        .links)
 }
 
 /// Decodes only the id.
-pub(crate) fn trigger_id(value: &[u8]) -> Result<&str, StoreError> {
+pub(crate) fn decode_trigger_id(value: &[u8]) -> Result<&str, StoreError> {
     let mut fields = FieldReader::new("trigger", value)?;
     let length = fields.u8()?.into();
-    std::str::from_utf8(fields.bytes(length)?).map_err(|_| corrupt("trigger"))
+    std::str::from_utf8(fields.bytes(length)?).map_err(|_| corrupt_row_error("trigger"))
 }
 
 /// Decodes the id and the trigger.
 pub(crate) fn decode_trigger(value: &Bytes) -> Result<(String, Trigger), StoreError> {
-    let id = trigger_id(value)?;
+    let id = decode_trigger_id(value)?;
     // Sliced rather than borrowed, so that the payload shares the row's memory.
-    let trigger = Trigger::decode(value.slice(2 + id.len()..)).map_err(|_| corrupt("trigger"))?;
+    let trigger = Trigger::decode(value.slice(2 + id.len()..)).map_err(|_| corrupt_row_error("trigger"))?;
     Ok((id.to_owned(), trigger))
 }

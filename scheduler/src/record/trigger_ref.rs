@@ -8,7 +8,7 @@ use prost::encoding::{WireType, decode_key, decode_varint};
 use crate::command::RetryPolicy;
 use crate::store::StoreError;
 
-use super::{AttemptProgress, campaign, corrupt, trigger_id};
+use super::{AttemptHistory, campaign, corrupt_row_error, decode_trigger_id};
 
 /// The fields of an encoded [`Trigger`](super::Trigger) that the dispatcher needs. They have the same meanings.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(crate) struct TriggerRef<'a> {
     /// The lateness above which the trigger is dead-lettered instead of delivered.
     pub skip_when_later_ms: u64,
     /// The state of its earlier attempts; `None` before the first retry or failure.
-    pub progress: Option<Box<AttemptProgress>>,
+    pub attempt_history: Option<Box<AttemptHistory>>,
     pub has_links: bool,
     pub has_concurrency_key: bool,
     /// The time by which waiting for its links has delayed the trigger.
@@ -36,7 +36,7 @@ impl<'a> TriggerRef<'a> {
                 (4, FieldValue::Bytes(bytes)) => trigger.retry = Some(RetryPolicy::decode(bytes).ok()?),
                 (5, FieldValue::Number(number)) => trigger.skip_when_later_ms = number,
                 (10, FieldValue::Bytes(bytes)) => {
-                    trigger.progress = Some(Box::new(AttemptProgress::decode(bytes).ok()?))
+                    trigger.attempt_history = Some(Box::new(AttemptHistory::decode(bytes).ok()?))
                 }
                 // The trace context is only validated.
                 (11, FieldValue::Bytes(bytes)) => _ = std::str::from_utf8(bytes).ok()?,
@@ -56,9 +56,9 @@ impl<'a> TriggerRef<'a> {
 }
 
 /// Returns the campaign that counts the trigger in a row, like [`Trigger::campaign`](super::Trigger::campaign).
-pub(crate) fn decode_campaign(row: &[u8]) -> Result<Option<&str>, StoreError> {
+pub(crate) fn decode_campaign_name(row: &[u8]) -> Result<Option<&str>, StoreError> {
     // The fields follow the format byte, the id's length byte and the id.
-    parse_campaign(&row[2 + trigger_id(row)?.len()..]).ok_or_else(|| corrupt("trigger"))
+    parse_campaign(&row[2 + decode_trigger_id(row)?.len()..]).ok_or_else(|| corrupt_row_error("trigger"))
 }
 
 /// Returns `None` if the fields are damaged, and `Some(None)` if no campaign counts the trigger.
@@ -126,7 +126,11 @@ mod tests {
             requested_due_plus_one: 7,
             created_ms: 8,
             changed_at_plus_one: 9,
-            progress: Some(AttemptProgress { failed_attempts: 2, error: "no".into(), ..AttemptProgress::default() }),
+            attempt_history: Some(AttemptHistory {
+                failed_attempts: 2,
+                error: "no".into(),
+                ..AttemptHistory::default()
+            }),
             traceparent: "00-ab".into(),
             idempotency_generation: 12,
             links: Some(Box::default()),
@@ -155,7 +159,7 @@ mod tests {
             let found = TriggerRef::parse(&row).unwrap();
             check(&found, &trigger);
             assert_eq!(found.retry, trigger.retry);
-            assert_eq!(found.progress.as_deref(), trigger.progress.as_ref());
+            assert_eq!(found.attempt_history.as_deref(), trigger.attempt_history.as_ref());
         }
     }
 

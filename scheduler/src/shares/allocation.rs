@@ -9,7 +9,7 @@ use crate::time::Uptime;
 
 /// One partition's demand for a limit, and the part that it has. A *unit* is an amount of 1.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Claim {
+pub(super) struct PartitionDemand {
     /// The amount that it may use for new deliveries.
     pub granted: u32,
     /// The amount that no other partition may use. After a decrease, it exceeds `granted` until running work has ended.
@@ -28,7 +28,7 @@ pub(super) struct Claim {
 ///
 /// The units rotate among the partitions if the limit is too small to give one to each that wants it, or if a partition
 /// `has_starved_too_long`.
-pub(super) fn divide(total: u32, claims: &[Claim], has_starved_too_long: bool) -> Vec<u32> {
+pub(super) fn divide(total: u32, claims: &[PartitionDemand], has_starved_too_long: bool) -> Vec<u32> {
     let mut targets = fair_shares(total, claims);
     distribute_spare(total, claims, &mut targets);
     let mut free = remaining(total, claims.iter().map(|claim| claim.reserved));
@@ -59,7 +59,7 @@ pub(super) fn divide(total: u32, claims: &[Claim], has_starved_too_long: bool) -
 }
 
 /// Returns the max-min fair shares: each partition gets what it wants, up to a level that is the same for all.
-fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
+fn fair_shares(total: u32, claims: &[PartitionDemand]) -> Vec<u32> {
     let shares_at = |level: u32| claims.iter().map(move |claim| claim.wanted.min(level));
     // Binary search for the highest level at which the shares fit into the total.
     let mut level = 0;
@@ -83,7 +83,7 @@ fn fair_shares(total: u32, claims: &[Claim]) -> Vec<u32> {
 }
 
 /// Adds the amount that no partition wants to the targets, so that few shares have to move now or later.
-fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
+fn distribute_spare(total: u32, claims: &[PartitionDemand], targets: &mut [u32]) {
     let count = claims.len().max(1) as u32;
     let mut spare = remaining(total, targets.iter().copied());
     // A partition whose grant must grow gets more than it needs, so that it does not have to ask again at once.
@@ -107,7 +107,7 @@ fn distribute_spare(total: u32, claims: &[Claim], targets: &mut [u32]) {
     }
 }
 
-fn longest_starved_first(claim: &Claim) -> Uptime {
+fn longest_starved_first(claim: &PartitionDemand) -> Uptime {
     claim.starved_since.unwrap_or(Uptime::MAX)
 }
 
@@ -115,7 +115,7 @@ fn remaining(total: u32, parts: impl Iterator<Item = u32>) -> u32 {
     parts.fold(total, u32::saturating_sub)
 }
 
-fn indexes_sorted_by<K: Ord>(claims: &[Claim], key: impl Fn(usize, &Claim) -> K) -> Vec<usize> {
+fn indexes_sorted_by<K: Ord>(claims: &[PartitionDemand], key: impl Fn(usize, &PartitionDemand) -> K) -> Vec<usize> {
     let mut indexes: Vec<usize> = (0..claims.len()).collect();
     indexes.sort_by_key(|&index| key(index, &claims[index]));
     indexes
@@ -126,10 +126,10 @@ mod tests {
     use super::*;
 
     /// Returns claims from their granted, reserved and wanted amounts. Later ones have been starved for longer.
-    fn claims<const N: usize>(amounts: [(u32, u32, u32); N]) -> Vec<Claim> {
+    fn claims<const N: usize>(amounts: [(u32, u32, u32); N]) -> Vec<PartitionDemand> {
         let claim = |(index, (granted, reserved, wanted)): (usize, (u32, u32, u32))| {
             let starved_since = (reserved == 0 && wanted > 0).then(|| Uptime::from_millis((N - index) as u64));
-            Claim { granted, reserved, wanted, starved_since, ..Claim::default() }
+            PartitionDemand { granted, reserved, wanted, starved_since, ..PartitionDemand::default() }
         };
         amounts.into_iter().enumerate().map(claim).collect()
     }

@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use crate::command::AssignmentId;
 use crate::time::{Delay, Uptime};
 
-use super::allocation::{Claim, divide};
-use super::{Assignment, Grants, Report, ShareState, Usage};
+use super::allocation::{PartitionDemand, divide};
+use super::{Grants, ShareAssignment, ShareReport, ShareState, Usage};
 
 /// How long a partition that delivers keeps a share for which others wait. It is much longer than a move of the share,
 /// which takes a few commits.
@@ -78,8 +78,8 @@ impl Coordinator {
     }
 
     /// Records a report, unless a later one is known.
-    pub fn receive_report(&mut self, now: Uptime, report: Report) {
-        let Report { namespace, topic, partition, term, sequence, state } = report;
+    pub fn receive_report(&mut self, now: Uptime, report: ShareReport) {
+        let ShareReport { namespace, topic, partition, term, sequence, state } = report;
         let partition_count = self.partition_count as usize;
         let new_division = || TopicDivision {
             settings_version: state.settings_version,
@@ -102,7 +102,7 @@ impl Coordinator {
     }
 
     /// Returns the new assignments. Call it after reports, and at [`next_wake`](Self::next_wake).
-    pub fn plan(&mut self, now: Uptime) -> Vec<Assignment> {
+    pub fn plan(&mut self, now: Uptime) -> Vec<ShareAssignment> {
         let mut assignments = Vec::new();
         for (namespace_and_topic, division) in &mut self.topics {
             if division.plan_at.take_if(|plan_at| *plan_at <= now).is_some() {
@@ -116,7 +116,7 @@ impl Coordinator {
     }
 
     /// Returns the assignments that no report has confirmed.
-    pub fn unconfirmed(&self) -> impl Iterator<Item = Assignment> {
+    pub fn unconfirmed(&self) -> impl Iterator<Item = ShareAssignment> {
         self.topics.iter().flat_map(|(name, division)| division.unconfirmed(name))
     }
 
@@ -145,7 +145,8 @@ impl TopicDivision {
         let [slots, rate] = [CONCURRENCY, RATE].map(|limit| self.divide_limit(now, &states, limit));
         for (index, (view, state)) in self.partitions.iter_mut().zip(&states).enumerate() {
             let grants = Grants { slots: slots[index], rate: rate[index] };
-            let current = Grants { slots: state.slots.part.granted, rate: state.rate.part.granted };
+            let current =
+                Grants { slots: state.slots.partition_share.granted, rate: state.rate.partition_share.granted };
             if view.unconfirmed.is_none() && grants != current {
                 view.unconfirmed = Some((id, Some(grants)));
             }
@@ -165,16 +166,17 @@ impl TopicDivision {
         let partitions = || self.partitions.iter().zip(states);
         // An unused share moves only to a partition that has an executor. Otherwise it would circulate forever.
         let is_awaited = partitions().any(|(view, state)| view.starved_since[limit].is_some() && state.has_executor);
-        let claims: Vec<Claim> = partitions().map(|(view, state)| view.claim(now, state, limit, is_awaited)).collect();
+        let claims: Vec<PartitionDemand> =
+            partitions().map(|(view, state)| view.claim(now, state, limit, is_awaited)).collect();
         let has_starved_too_long =
             claims.iter().filter_map(|claim| claim.starved_since).any(|time| now.since(time) >= STARVATION_MAX);
-        divide(total(states, limit), &claims, has_starved_too_long)
+        divide(total_limit(states, limit), &claims, has_starved_too_long)
     }
 
-    fn unconfirmed(&self, (namespace, topic): &(String, String)) -> impl Iterator<Item = Assignment> {
+    fn unconfirmed(&self, (namespace, topic): &(String, String)) -> impl Iterator<Item = ShareAssignment> {
         self.partitions.iter().zip(0..).filter_map(move |(view, partition)| {
             let (id, grants) = view.unconfirmed?;
-            Some(Assignment {
+            Some(ShareAssignment {
                 namespace: namespace.clone(),
                 topic: topic.clone(),
                 partition,
@@ -188,8 +190,8 @@ impl TopicDivision {
 
 impl PartitionView {
     /// Returns its claim to one limit. `is_awaited` means that a partition with an executor is starved of that limit.
-    fn claim(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> Claim {
-        let Usage { part, wanted, .. } = usage(state, limit);
+    fn claim(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> PartitionDemand {
+        let Usage { partition_share: part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
         // Owned is what no other partition may use: the amount that the partition reports as `reserved`, or a larger
@@ -199,20 +201,23 @@ impl PartitionView {
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.
         let could_deliver = limit == RATE || self.starved_since[RATE].is_none();
         let is_unused = is_awaited && could_deliver && held_for >= STARVATION_MAX;
-        Claim {
+        PartitionDemand {
             granted,
             reserved,
             wanted,
             starved_since: self.starved_since[limit].filter(|_| reserved == 0),
-            must_yield: self.unconfirmed.is_none() && (is_unused || (state.has_delivered && held_for >= YIELD_AFTER)),
+            must_yield: self.unconfirmed.is_none()
+                && (is_unused || (state.has_delivered_since_grant && held_for >= YIELD_AFTER)),
             is_grant_frozen: self.unconfirmed.is_some(),
         }
     }
 
     fn update(&mut self, now: Uptime, state: ShareState) {
         for limit in [CONCURRENCY, RATE] {
-            let Usage { part, wanted, .. } = usage(&state, limit);
-            if part.granted > 0 && self.state.is_none_or(|old_state| usage(&old_state, limit).part.granted == 0) {
+            let Usage { partition_share: part, wanted, .. } = usage(&state, limit);
+            if part.granted > 0
+                && self.state.is_none_or(|old_state| usage(&old_state, limit).partition_share.granted == 0)
+            {
                 self.share_received_at = now;
             }
             let since = &mut self.starved_since[limit];
@@ -227,17 +232,17 @@ fn usage(state: &ShareState, limit: usize) -> Usage {
     [state.slots, state.rate][limit]
 }
 
-fn total(states: &[ShareState], limit: usize) -> u32 {
-    states.first().map_or(0, |state| usage(state, limit).total)
+fn total_limit(states: &[ShareState], limit: usize) -> u32 {
+    states.first().map_or(0, |state| usage(state, limit).total_limit)
 }
 
 fn owns_any(state: &ShareState) -> bool {
-    state.slots.part.reserved > 0 || state.rate.part.reserved > 0
+    state.slots.partition_share.reserved > 0 || state.rate.partition_share.reserved > 0
 }
 
 /// Returns whether a part of the limit is not granted, or a partition wants more than it has.
 fn needs_assignments(states: &[ShareState], limit: usize) -> bool {
     let mut usages = states.iter().map(|state| usage(state, limit));
-    let granted: u64 = usages.clone().map(|usage| u64::from(usage.part.granted)).sum();
-    granted != u64::from(total(states, limit)) || usages.any(|usage| usage.wanted > usage.part.granted)
+    let granted: u64 = usages.clone().map(|usage| u64::from(usage.partition_share.granted)).sum();
+    granted != u64::from(total_limit(states, limit)) || usages.any(|usage| usage.wanted > usage.partition_share.granted)
 }

@@ -20,8 +20,9 @@
 //! ```
 //!
 //! Each partition stores its [`Share`](crate::command::Share) of the limits in its own log, and its dispatcher stays
-//! within it. The dispatcher sends a [`Report`] when its share or its demand changes. The [`Coordinator`], which runs
-//! on the leader of partition 0, moves shares with [`Assignment`]s. Messages may be lost, repeated and reordered.
+//! within it. The dispatcher sends a [`ShareReport`] when its share or its demand changes. The [`Coordinator`], which
+//! runs on the leader of partition 0, moves shares with [`ShareAssignment`]s. Messages may be lost, repeated and
+//! reordered.
 //!
 //! # Invariants
 //!
@@ -38,19 +39,19 @@ mod coordinator;
 
 pub use coordinator::Coordinator;
 
-use crate::command::{AssignmentId, LimitPart};
+use crate::command::{AssignmentId, ShareOfLimit};
 
 /// Returns the number of units into which a rate limit is divided, so that partitions can share it.
 ///
 /// Each partition has a token bucket with one token for each of its units. A unit refills its token in at most 100 ms,
 /// unless the limit is below 10 per second. So all buckets together allow no larger burst than a single one would.
-pub fn rate_units(rate_per_second: u32) -> u32 {
+pub fn total_rate_units(rate_per_second: u32) -> u32 {
     if rate_per_second == 0 { 0 } else { (rate_per_second / 10).max(1) }
 }
 
 /// A dispatcher's message to the coordinator about one topic.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Report {
+pub struct ShareReport {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -81,7 +82,7 @@ pub struct ShareState {
     pub rate: Usage,
     /// Whether the partition has delivered since it last received a share after having none.
     #[prost(bool, tag = "5")]
-    pub has_delivered: bool,
+    pub has_delivered_since_grant: bool,
     /// Whether an executor has recently asked the partition for the topic's work.
     #[prost(bool, tag = "6")]
     pub has_executor: bool,
@@ -92,9 +93,9 @@ pub struct ShareState {
 pub struct Usage {
     /// The limit for all partitions together. 0 means unlimited.
     #[prost(uint32, tag = "1")]
-    pub total: u32,
+    pub total_limit: u32,
     #[prost(message, required, tag = "2")]
-    pub part: LimitPart,
+    pub partition_share: ShareOfLimit,
     /// The amount that is in use, and that waiting work could use.
     #[prost(uint32, tag = "3")]
     pub wanted: u32,
@@ -102,7 +103,7 @@ pub struct Usage {
 
 /// The coordinator's message to the dispatcher of one partition.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Assignment {
+pub struct ShareAssignment {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]

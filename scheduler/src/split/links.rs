@@ -2,21 +2,21 @@
 //! and follow-ups. Linked triggers share one hash slot, so each row goes with any one of the triggers that it names.
 //!
 //! `self.parent` is the partition that is split, and a `child` is one of the new partitions. Only the row type
-//! [`Parent`] and its table `PARENT_ROW` are about parent and child triggers.
+//! [`ParentRow`] and its table `PARENT_ROW` are about parent and child triggers.
 
 use prost::Message;
 
 use crate::keys;
 use crate::read;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, QueuedTrigger};
-use crate::record::{Meta, corrupt};
+use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger};
+use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
 
 use super::{RowOwner, Split};
 
 impl Split<'_> {
     pub(super) fn divide_parent_triggers(&mut self) -> Result<(), StoreError> {
-        self.divide_by_id(keys::PARENT_ROW, |row: Parent| (row.namespace, row.id))
+        self.divide_by_id(keys::PARENT_ROW, |row: ParentRow| (row.namespace, row.id))
     }
 
     pub(super) fn divide_concurrency_keys(&mut self) -> Result<(), StoreError> {
@@ -32,7 +32,7 @@ impl Split<'_> {
         let mut follow_up_counts = vec![0; self.children.count()];
         self.for_each_row(keys::FOLLOW_UP, |split, _, value| {
             let FollowUp { namespace, moves } = links::decode(value)?;
-            let id = match moves.ok_or_else(|| corrupt("follow-up"))? {
+            let id = match moves.ok_or_else(|| corrupt_row_error("follow-up"))? {
                 FollowUpMoves::PassResultToDependents(ending) => ending.dependency.id,
                 FollowUpMoves::FinalizeChildCounts(id) | FollowUpMoves::FillConcurrencySlots(id) => id,
             };
@@ -41,18 +41,24 @@ impl Split<'_> {
             split.put(child, &keys::follow_up(follow_up_counts[child] - 1), value)
         })?;
         let meta = read::meta(self.parent)?;
-        for (child, follow_ups_end) in follow_up_counts.into_iter().enumerate().filter(|_| meta.follow_ups_end > 0) {
-            self.put(child, &keys::meta(), &Meta { follow_ups_start: 0, follow_ups_end, ..meta }.to_value())?;
+        for (child, follow_ups_end) in
+            follow_up_counts.into_iter().enumerate().filter(|_| meta.stored_follow_ups_end > 0)
+        {
+            self.put(
+                child,
+                &keys::meta(),
+                &Meta { stored_follow_ups_start: 0, stored_follow_ups_end: follow_ups_end, ..meta }.to_value(),
+            )?;
         }
         Ok(())
     }
 
     fn divide_by_id<T: Message + Default>(
         &mut self,
-        tag: u8,
+        table_tag: u8,
         namespace_and_id: fn(T) -> (String, String),
     ) -> Result<(), StoreError> {
-        self.for_each_row(tag, |split, key, value| {
+        self.for_each_row(table_tag, |split, key, value| {
             let (namespace, id) = namespace_and_id(links::decode(value)?);
             split.put(split.child_of(RowOwner::Id { namespace: &namespace, id: &id })?, key, value)
         })

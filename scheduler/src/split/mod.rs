@@ -80,7 +80,7 @@ pub fn divide_partition(
             Some(TableRule::Runs) => triggers.divide_runs(&mut split)?,
             Some(TableRule::History) => triggers.divide_history(&mut split)?,
             Some(TableRule::Expiries) => triggers.divide_expiries(&mut split)?,
-            Some(TableRule::Ids) => triggers.count_ids(&mut split)?,
+            Some(TableRule::Ids) => triggers.count_ids_for_final_check(&mut split)?,
             Some(TableRule::ParentTriggers) => split.divide_parent_triggers()?,
             Some(TableRule::ConcurrencyKeys) => split.divide_concurrency_keys()?,
             Some(TableRule::ConcurrencyQueues) => split.divide_concurrency_queues()?,
@@ -141,14 +141,17 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
     Some(match tag {
         // Lane marks, fire records (when the watermark advanced) and releases (when a released mark advanced) describe
         // ranges of positions, so they hold for any subset of the triggers.
-        keys::META | keys::TOPIC_NAME | keys::LANE | keys::FIRE_RECORD | keys::RELEASE | keys::NAMESPACE => {
-            TableRule::CopiedToAll
-        }
+        keys::META
+        | keys::TOPIC_NAME
+        | keys::LANE_MARKS
+        | keys::FIRE_RECORD
+        | keys::RELEASED_RANGE
+        | keys::NAMESPACE => TableRule::CopiedToAll,
         keys::DELETED_TOPIC_VERSION | keys::ERASURE => TableRule::CopiedToAll,
         keys::TOPIC => TableRule::Topics,
         keys::TRIGGER => TableRule::Triggers,
         keys::RUN => TableRule::Runs,
-        keys::HISTORY => TableRule::History,
+        keys::INDIVIDUALLY_ENDED_INDEX => TableRule::History,
         keys::EXPIRY => TableRule::Expiries,
         keys::ID => TableRule::Ids,
         keys::PARENT_ROW => TableRule::ParentTriggers,
@@ -160,7 +163,7 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         keys::MINUTE_COUNT | keys::UNFINISHED_COUNT | keys::LINKED_COUNT | keys::IN_CAMPAIGNS_COUNT => {
             TableRule::Recounted
         }
-        keys::COMPLETIONS => TableRule::Completions,
+        keys::COMPLETION_COUNT => TableRule::Completions,
         _ => return None,
     })
 }

@@ -11,8 +11,10 @@ use crate::keys::{self, IdHash};
 use crate::lane::{Class, Generation, LaneId, Position};
 use crate::read;
 use crate::record::retention::{self, RetentionMarks};
-use crate::record::{IdRecord, Run, RunGroup, Stage, Topic, corrupt, decode_campaign, decode_links, trigger_id};
-use crate::reply::Outcome;
+use crate::record::{
+    IdRecord, Run, RunGroup, Stage, Topic, corrupt_row_error, decode_campaign_name, decode_links, decode_trigger_id,
+};
+use crate::reply::TriggerStatus;
 use crate::store::{Read, StoreError};
 use crate::time::Timestamp;
 
@@ -64,7 +66,11 @@ impl TriggerDivider {
             split.put(child, key, value)?;
             self.add_to_unfinished_counters(split, trigger, value, 1)?;
             if position.due > self.watermark && lane.class() != Class::Dead {
-                split.add_to_counter(child, &keys::minute_counter(keys::minute_of(position.due), lane), 1)?;
+                split.add_to_counter(
+                    child,
+                    &keys::due_in_minute_counter(keys::start_of_minute(position.due), lane),
+                    1,
+                )?;
             }
             // `false`: this is not a history row.
             self.move_id_row(split, trigger, false).map(drop)
@@ -75,8 +81,8 @@ impl TriggerDivider {
     pub fn divide_runs(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::RUN, |split, key, value| {
             let (lane, (due, scheduling_index, _)) =
-                keys::lane_of(key).zip(keys::run_fields(key)).ok_or_else(|| corrupt("run"))?;
-            let Run { visible_until, decided_at: decided, groups } = Run::decode(value)?;
+                keys::lane_of(key).zip(keys::decode_run_key(key)).ok_or_else(|| corrupt_row_error("run"))?;
+            let Run { visible_until, decided_at: decided, groups_by_firing_entry: groups } = Run::decode(value)?;
             let mut parts: BTreeMap<usize, Vec<RunGroup>> = BTreeMap::new();
             for group in &groups {
                 for (child, part) in self.divide_group(split, lane, due, scheduling_index, group)? {
@@ -85,18 +91,22 @@ impl TriggerDivider {
             }
             let mut parts = parts.into_iter();
             parts.try_for_each(|(child, groups)| {
-                split.put(child, key, &Run { visible_until, decided_at: decided, groups }.encode())
+                split.put(
+                    child,
+                    key,
+                    &Run { visible_until, decided_at: decided, groups_by_firing_entry: groups }.encode(),
+                )
             })
         })
     }
 
     pub fn divide_history(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
-        split.for_each_row(keys::HISTORY, |split, key, value| {
+        split.for_each_row(keys::INDIVIDUALLY_ENDED_INDEX, |split, key, value| {
             let trigger = self.route_row(split, key, value)?;
             split.put(trigger.child, key, value)?;
             if let Some(row) = self.move_id_row(split, trigger, true)?
                 && let Some(receipt) = IdRecord::decode(&row)?.extras.final_receipt
-                && receipt.receipt()?.outcome == Outcome::Completed
+                && receipt.to_receipt()?.outcome == TriggerStatus::Completed
             {
                 move_completion(split, trigger)?;
             }
@@ -107,13 +117,13 @@ impl TriggerDivider {
     /// Divides the index of history rows by the end of their retention.
     pub fn divide_expiries(&self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::EXPIRY, |split, key, history_key| {
-            let row = split.parent.get(history_key)?.ok_or_else(|| corrupt("history"))?;
+            let row = split.parent.get(history_key)?.ok_or_else(|| corrupt_row_error("history"))?;
             let child = self.route_row(split, history_key, &row)?.child;
             split.put(child, key, history_key)
         })
     }
 
-    pub fn count_ids(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
+    pub fn count_ids_for_final_check(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::ID, |_, key, value| {
             self.ids_found += u64::from(!self.retention_marks.may_drop_row(key, value));
             Ok(())
@@ -146,9 +156,11 @@ impl TriggerDivider {
         // counters are stored as differences.
         let mut parts: BTreeMap<usize, (RunGroup, u64)> = BTreeMap::new();
         let mut token_counter = 0u64;
-        for ((&command_index, id), &delta) in group.places.iter().zip(&group.ids).zip(&group.counter_deltas) {
-            let is_valid = (command_index as usize) < Generation::COMMANDS_PER_ENTRY_MAX;
-            let executor = executors.next().filter(|_| is_valid).ok_or_else(|| corrupt("run"))?;
+        for ((&command_index, id), &delta) in
+            group.places_in_entry.iter().zip(&group.ids).zip(&group.token_counter_deltas)
+        {
+            let is_valid = (command_index as usize) < Generation::GENERATIONS_PER_ENTRY_MAX;
+            let executor = executors.next().filter(|_| is_valid).ok_or_else(|| corrupt_row_error("run"))?;
             let position = Position { due, generation: Generation::new(scheduling_index, command_index as usize) };
             let trigger = self.route(split, id, lane, position)?;
             token_counter = token_counter.wrapping_add_signed(delta);
@@ -190,8 +202,9 @@ impl TriggerDivider {
 
     /// Locates the trigger of a trigger row or a history row.
     fn route_row<'a>(&self, split: &Split<'_>, key: &[u8], value: &'a [u8]) -> Result<RoutedTrigger<'a>, StoreError> {
-        let (lane, position) = keys::lane_of(key).zip(keys::position_of(key)).ok_or_else(|| corrupt("trigger"))?;
-        self.route(split, trigger_id(value)?, lane, position)
+        let (lane, position) =
+            keys::lane_of(key).zip(keys::position_of(key)).ok_or_else(|| corrupt_row_error("trigger"))?;
+        self.route(split, decode_trigger_id(value)?, lane, position)
     }
 
     fn route<'a>(
@@ -206,7 +219,7 @@ impl TriggerDivider {
     }
 
     fn topic(&self, lane: LaneId) -> Result<&Topic, StoreError> {
-        self.topics.get(lane.topic().0 as usize).ok_or_else(|| corrupt("topic"))
+        self.topics.get(lane.topic().0 as usize).ok_or_else(|| corrupt_row_error("topic"))
     }
 
     /// Changes the counters of triggers that have not ended.
@@ -221,11 +234,11 @@ impl TriggerDivider {
         if decode_links(row)?.is_some() {
             split.add_to_counter(child, &keys::linked_counter(lane.topic()), delta)?;
         }
-        if let Some(name) = decode_campaign(row)? {
+        if let Some(name) = decode_campaign_name(row)? {
             let topic = self.topic(lane)?;
             let key = keys::campaign(&topic.namespace, &topic.name, name);
             self.campaigns.count_trigger(key, child, lane.class() == Class::Dead, position.due, delta);
-            split.add_to_counter(child, &keys::in_campaigns_counter(lane.topic()), delta)?;
+            split.add_to_counter(child, &keys::unfinished_campaign_triggers_counter(lane.topic()), delta)?;
         }
         split.add_to_counter(child, &keys::unfinished_counter(lane), delta)
     }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 
 use crate::keys;
 use crate::lane::{LaneId, TopicId};
-use crate::record::{LaneMarks, Topic, corrupt};
+use crate::record::{LaneMarks, Topic, corrupt_row_error};
 use crate::store::{Read, StoreError, try_scan};
 
 /// The topics of a partition with the marks of their lanes.
@@ -34,15 +34,15 @@ impl Topics {
         try_scan(store, &[keys::TOPIC], &[keys::TOPIC + 1], |key, value| {
             let id = TopicId(topics.by_number.len() as u32);
             if key != keys::topic(id) {
-                return Err(corrupt("topic"));
+                return Err(corrupt_row_error("topic"));
             }
             topics.insert(Topic::decode(id, value)?);
             Ok(ControlFlow::Continue(()))
         })?;
-        try_scan(store, &[keys::LANE], &[keys::LANE + 1], |key, value| {
+        try_scan(store, &[keys::LANE_MARKS], &[keys::LANE_MARKS + 1], |key, value| {
             let marks = LaneMarks::decode(value)?;
-            let lane = keys::lane_of(key).ok_or_else(|| corrupt("lane"))?;
-            let topic = topics.by_number.get_mut(lane.topic().0 as usize).ok_or_else(|| corrupt("lane"))?;
+            let lane = keys::lane_of(key).ok_or_else(|| corrupt_row_error("lane"))?;
+            let topic = topics.by_number.get_mut(lane.topic().0 as usize).ok_or_else(|| corrupt_row_error("lane"))?;
             topic.lane_marks[lane.class() as usize] = marks;
             Ok(ControlFlow::Continue(()))
         })?;
@@ -96,7 +96,7 @@ impl Topics {
     }
 
     /// Returns the number of topics that are not deleted.
-    pub fn live_count(&self) -> usize {
+    pub fn non_deleted_count(&self) -> usize {
         self.live_total
     }
 
@@ -111,7 +111,7 @@ impl Topics {
     }
 
     /// Returns the number of topics in a namespace, including deleted ones.
-    pub fn len_in_namespace(&self, namespace: &str) -> usize {
+    pub fn namespace_len_including_deleted(&self, namespace: &str) -> usize {
         self.ids_by_name.get(namespace).map_or(0, BTreeMap::len)
     }
 
@@ -196,8 +196,8 @@ mod tests {
             namespace,
             name,
             settings,
-            version: 0,
-            idle: false,
+            settings_version: 0,
+            empty_at_last_sweep: false,
             deleted: false,
             namespace_paused: false,
             share: None,
@@ -212,7 +212,7 @@ mod tests {
         let keys = [keys::topic(topic_after_gap), keys::lane(LaneId::new(topic_after_gap, Class::Normal))];
         let mut store = MemoryStore::default();
         store.write(keys.map(|key| Write::Put { key: key.into(), value: Vec::new() }).into());
-        assert_eq!(Topics::load(&store).unwrap_err().0, corrupt("topic").0);
+        assert_eq!(Topics::load(&store).unwrap_err().0, corrupt_row_error("topic").0);
     }
 
     /// Fails if `rollback` keeps a new name, or does not restore the old one.
@@ -224,23 +224,29 @@ mod tests {
         topics.commit();
         let savepoint = topics.savepoint();
         topics.replace(topic(0, "b", "mail"));
-        topics.change(TopicId(0), |topic| topic.version = 7);
+        topics.change(TopicId(0), |topic| topic.settings_version = 7);
         topics.create(topic(2, "a", "mail"));
         topics.replace(Topic { deleted: true, ..topic(1, "a", "push") });
         assert_eq!(
-            (topics.live_count(), topics.live_count_in_namespace("a"), topics.live_namespace_count()),
+            (topics.non_deleted_count(), topics.live_count_in_namespace("a"), topics.live_namespace_count()),
             (2, 1, 2)
         );
         let number = |topics: &Topics, namespace| topics.find(namespace, "mail").map(|topic| topic.id.0);
-        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("a")), (Some(2), Some(0), 2));
+        assert_eq!(
+            (number(&topics, "a"), number(&topics, "b"), topics.namespace_len_including_deleted("a")),
+            (Some(2), Some(0), 2)
+        );
         topics.rollback(savepoint);
-        assert_eq!((number(&topics, "a"), number(&topics, "b"), topics.len_in_namespace("b")), (Some(0), None, 0));
-        assert_eq!((topics.len(), topics.topic(TopicId(0)).map(|topic| topic.version)), (2, Some(0)));
+        assert_eq!(
+            (number(&topics, "a"), number(&topics, "b"), topics.namespace_len_including_deleted("b")),
+            (Some(0), None, 0)
+        );
+        assert_eq!((topics.len(), topics.topic(TopicId(0)).map(|topic| topic.settings_version)), (2, Some(0)));
         assert_eq!(
             (
-                topics.live_count(),
+                topics.non_deleted_count(),
                 topics.live_count_in_namespace("a"),
-                topics.len_in_namespace("a"),
+                topics.namespace_len_including_deleted("a"),
                 topics.live_namespace_count()
             ),
             (2, 2, 2, 1)

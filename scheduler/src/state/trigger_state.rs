@@ -14,10 +14,10 @@ use bytes::Bytes;
 use crate::keys;
 use crate::lane::{LaneId, Position};
 use crate::record::{
-    AttemptProgress, History, IdRecord, LaneMarks, Run, Stage, Trigger, corrupt, decode_fire_record, decode_history,
-    decode_release, decode_trigger,
+    AttemptHistory, EndedTriggerDetails, IdRecord, LaneMarks, Run, Stage, Trigger, corrupt_row_error,
+    decode_ended_details, decode_fire_record_index, decode_released_range, decode_trigger,
 };
-use crate::reply::{FiringEntry, Outcome, Receipt};
+use crate::reply::{FiringEntry, Receipt, TriggerStatus};
 use crate::store::{Read, StoreError, break_if, first_row, try_scan};
 use crate::time::{Delay, Timestamp};
 
@@ -40,7 +40,7 @@ pub(crate) enum TriggerState {
     /// Fired by this entry, and its first attempt has no outcome yet.
     Fired(FiringEntry),
     /// Completed in a run.
-    Completed(Receipt),
+    CompletedInRun(Receipt),
     Retrying,
     /// A dead letter that can still be requeued.
     Dead,
@@ -51,7 +51,7 @@ pub(crate) enum TriggerState {
 impl TriggerState {
     /// Returns whether the state is final. That of a dead letter is not, because it can be requeued.
     pub fn has_ended(&self) -> bool {
-        matches!(self, TriggerState::Completed(_) | TriggerState::EndedIndividually)
+        matches!(self, TriggerState::CompletedInRun(_) | TriggerState::EndedIndividually)
     }
 
     pub fn has_ended_or_is_dead(&self) -> bool {
@@ -62,7 +62,7 @@ impl TriggerState {
 /// Returns the state of an id's trigger, or `None` if it is past its retention.
 ///
 /// The result depends only on replicated rows and the watermark, not on whether expired rows have been removed yet.
-pub(crate) fn state_of(
+pub(crate) fn state_if_retained(
     store: &dyn Read,
     partition: PartitionState<'_>,
     record: &IdRecord,
@@ -87,14 +87,14 @@ fn first_attempt_state(
         return Ok(Some(TriggerState::Scheduled));
     }
     // Everything before the retention floor is past its retention.
-    if position < partition.lane_marks.forgotten {
+    if position < partition.lane_marks.retention_floor {
         return Ok(None);
     }
     let may_have_runs = partition.cache.is_none_or(|cache| cache.may_have_runs(lane));
     if may_have_runs && let Some((completing_index, run)) = find_run(store, lane, position)? {
         let visible = run.visible_until > partition.watermark;
         return if visible {
-            Ok(Some(TriggerState::Completed(run_receipt(position, completing_index, &run)?)))
+            Ok(Some(TriggerState::CompletedInRun(run_receipt(position, completing_index, &run)?)))
         } else {
             Ok(None)
         };
@@ -103,7 +103,7 @@ fn first_attempt_state(
         return Ok(None);
     }
     Ok(Some(TriggerState::Fired(
-        FireRecordReader { cache: partition.cache, ..FireRecordReader::new(lane) }.firing_of(store, position)?,
+        FireRecordReader { cache: partition.cache, ..FireRecordReader::new(lane) }.entry_that_fired(store, position)?,
     )))
 }
 
@@ -115,9 +115,9 @@ pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Re
     let from = keys::run(lane, position.due, index, 0);
     let to = keys::run(lane, position.due, index + 1, 0);
     try_scan(store, &from, &to, |key, value| {
-        let (_, _, completing_index) = keys::run_fields(key).ok_or_else(|| corrupt("run"))?;
+        let (_, _, completing_index) = keys::decode_run_key(key).ok_or_else(|| corrupt_row_error("run"))?;
         let run = Run::decode(value)?;
-        if run.find_item(position.generation.place_in_entry()).is_some() {
+        if run.find_group_and_index(position.generation.place_in_entry()).is_some() {
             matching_run = Some((completing_index, run));
         }
         Ok(break_if(matching_run.is_some()))
@@ -127,17 +127,18 @@ pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Re
 
 /// Returns the receipt of a trigger that was completed in a run.
 pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) -> Result<Receipt, StoreError> {
-    let (group, item) = run.find_item(position.generation.place_in_entry()).ok_or_else(|| corrupt("run"))?;
+    let (group, item) =
+        run.find_group_and_index(position.generation.place_in_entry()).ok_or_else(|| corrupt_row_error("run"))?;
     Ok(Receipt {
         log_index: completing_index,
         generation: position.generation,
         due: position.due,
         fired: Some(group.firing_entry()),
-        outcome: Outcome::Completed,
+        outcome: TriggerStatus::Completed,
         decided_at: run.decided_at,
         executor: group.executor(item).to_owned(),
         attempt: 1,
-        token: Some(group.token(item)),
+        token: Some(group.fencing_token(item)),
     })
 }
 
@@ -148,14 +149,14 @@ pub(crate) fn read_row(store: &dyn Read, lane: LaneId, position: Position) -> Re
 
 /// Like [`read_row`], without decoding it.
 pub(crate) fn read_encoded_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<Bytes, StoreError> {
-    store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt("trigger"))
+    store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt_row_error("trigger"))
 }
 
 /// Reads the history row of a trigger that ended individually.
-pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<History, StoreError> {
+pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<EndedTriggerDetails, StoreError> {
     store
-        .get(&keys::history(record.lane, record.position))?
-        .map_or_else(|| Ok(History::default()), |row| decode_history(&row))
+        .get(&keys::individually_ended_index(record.lane, record.position))?
+        .map_or_else(|| Ok(EndedTriggerDetails::default()), |row| decode_ended_details(&row))
 }
 
 /// Returns the receipt of the id's first Schedule.
@@ -171,16 +172,19 @@ pub(crate) fn current_receipt(
     state: &TriggerState,
 ) -> Result<Receipt, StoreError> {
     match state {
-        TriggerState::Completed(receipt) => Ok(receipt.clone()),
+        TriggerState::CompletedInRun(receipt) => Ok(receipt.clone()),
         TriggerState::Fired(fired) => Ok(fired_receipt(record.position, *fired)),
-        TriggerState::EndedIndividually => record.extras.final_receipt.as_ref().ok_or_else(|| corrupt("id"))?.receipt(),
+        TriggerState::EndedIndividually => {
+            record.extras.final_receipt.as_ref().ok_or_else(|| corrupt_row_error("id"))?.to_receipt()
+        }
         TriggerState::Scheduled => {
             let (_, trigger) = read_row(store, record.lane, record.position)?;
             Ok(scheduled_receipt(record.position, &trigger))
         }
         TriggerState::Retrying | TriggerState::Dead => {
             let (_, trigger) = read_row(store, record.lane, record.position)?;
-            let outcome = if matches!(state, TriggerState::Dead) { Outcome::DeadLettered } else { Outcome::Retrying };
+            let outcome =
+                if matches!(state, TriggerState::Dead) { TriggerStatus::DeadLettered } else { TriggerStatus::Retrying };
             Ok(failed_attempt_receipt(record.position, attempt_progress(&trigger)?, outcome))
         }
     }
@@ -192,7 +196,7 @@ fn base_receipt(position: Position, decided: Timestamp) -> Receipt {
         generation: position.generation,
         due: position.due,
         fired: None,
-        outcome: Outcome::Scheduled,
+        outcome: TriggerStatus::Scheduled,
         decided_at: decided,
         executor: String::new(),
         attempt: 0,
@@ -212,13 +216,13 @@ pub(crate) fn fired_receipt(position: Position, fired: FiringEntry) -> Receipt {
     Receipt {
         log_index: fired.index,
         fired: Some(fired),
-        outcome: Outcome::Fired,
+        outcome: TriggerStatus::Fired,
         ..base_receipt(position, fired.time)
     }
 }
 
 /// Returns the receipt of a generation whose last attempt failed.
-pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptProgress, outcome: Outcome) -> Receipt {
+pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptHistory, outcome: TriggerStatus) -> Receipt {
     Receipt {
         log_index: progress.log_index,
         generation: position.generation,
@@ -233,13 +237,13 @@ pub(crate) fn failed_attempt_receipt(position: Position, progress: &AttemptProgr
 }
 
 /// Returns the entry that first fired a trigger in a retry or dead lane.
-pub(crate) fn first_firing_entry(progress: &AttemptProgress) -> FiringEntry {
+pub(crate) fn first_firing_entry(progress: &AttemptHistory) -> FiringEntry {
     FiringEntry { time: Timestamp::from_millis(progress.fired_time), index: progress.fired_index }
 }
 
 /// Returns the attempt history of a row in a retry or dead lane.
-pub(crate) fn attempt_progress(trigger: &Trigger) -> Result<&AttemptProgress, StoreError> {
-    trigger.progress.as_ref().ok_or_else(|| corrupt("trigger"))
+pub(crate) fn attempt_progress(trigger: &Trigger) -> Result<&AttemptHistory, StoreError> {
+    trigger.attempt_history.as_ref().ok_or_else(|| corrupt_row_error("trigger"))
 }
 
 /// Finds the entries that fired the rows of a lane. It caches its last read, so lookups in ascending order rarely touch
@@ -267,7 +271,7 @@ impl FireRecordReader<'_> {
     }
 
     /// Returns the entry that fired the row at this position. The row must have fired.
-    pub fn firing_of(&mut self, store: &dyn Read, position: Position) -> Result<FiringEntry, StoreError> {
+    pub fn entry_that_fired(&mut self, store: &dyn Read, position: Position) -> Result<FiringEntry, StoreError> {
         if let Some(release) = self.release_at(store, position)?
             && release.lower < position
         {
@@ -288,11 +292,11 @@ impl FireRecordReader<'_> {
         {
             return Ok(release);
         }
-        let from = keys::release(self.lane, position);
-        let to = keys::lane_end(keys::RELEASE, self.lane);
+        let from = keys::released_range(self.lane, position);
+        let to = keys::first_key_after_lane(keys::RELEASED_RANGE, self.lane);
         let release = first_row(store, &from, &to, |key, value| {
-            let upper = keys::position_of(key).ok_or_else(|| corrupt("release"))?;
-            let (lower, fired) = decode_release(value)?;
+            let upper = keys::position_of(key).ok_or_else(|| corrupt_row_error("release"))?;
+            let (lower, fired) = decode_released_range(value)?;
             Ok(ReleasedRange { lower, upper, fired })
         })?;
         self.last_release = Some((position, release));
@@ -310,10 +314,10 @@ impl FireRecordReader<'_> {
             return Ok(fired);
         }
         let record = first_row(store, &keys::fire_record(due), &[keys::FIRE_RECORD + 1], |key, value| {
-            let time = keys::fire_record_time(key).ok_or_else(|| corrupt("fired"))?;
-            Ok(FiringEntry { time, index: decode_fire_record(value)? })
+            let time = keys::fire_record_time(key).ok_or_else(|| corrupt_row_error("fired"))?;
+            Ok(FiringEntry { time, index: decode_fire_record_index(value)? })
         })?;
-        let fired = record.ok_or_else(|| corrupt("fired"))?;
+        let fired = record.ok_or_else(|| corrupt_row_error("fired"))?;
         self.last_fire_record = Some((due, fired));
         Ok(fired)
     }

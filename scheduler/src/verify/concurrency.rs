@@ -17,7 +17,7 @@ use super::{Verifier, describe};
 impl Verifier<'_> {
     /// Checks that a trigger with a concurrency key is in that key's queue, or holds a slot. A trigger that still waits
     /// for other triggers is exempt.
-    pub(super) fn check_key_membership(
+    pub(super) fn check_concurrency_key_membership(
         &mut self,
         key: &[u8],
         namespace: &str,
@@ -29,19 +29,23 @@ impl Verifier<'_> {
         let hash = IdHash::of(namespace, name);
         let is_this_trigger =
             |member: &ConcurrencyKeyMember| member.id == id && member.queue_position() == links.queue_position();
-        let row: Option<ConcurrencyKey> = self.get_link_row(&keys::concurrency_key(hash))?;
+        let row: Option<ConcurrencyKey> = self.get_link_row_if_readable(&keys::concurrency_key(hash))?;
         if class == Class::Blocked {
             let queued: Option<QueuedTrigger> =
-                self.get_link_row(&keys::concurrency_queue(hash, links.queue_position()))?;
+                self.get_link_row_if_readable(&keys::concurrency_queue(hash, links.queue_position()))?;
             if row.is_none() || !queued.is_some_and(|queued| is_this_trigger(&queued.member)) {
                 self.report(
                     key,
                     format!("is blocked, but not in the queue of the key {name:?}"),
-                    describe::STAYS_BLOCKED,
+                    describe::IMPACT_STAYS_BLOCKED,
                 );
             }
         } else if !row.is_some_and(|row| row.holders.iter().any(is_this_trigger)) {
-            self.report(key, format!("is not blocked, but has no slot of the key {name:?}"), describe::FIRES_EARLY);
+            self.report(
+                key,
+                format!("is not blocked, but has no slot of the key {name:?}"),
+                describe::IMPACT_FIRES_EARLY,
+            );
         }
         Ok(())
     }
@@ -54,7 +58,7 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     format!("is empty, or has the wrong name {:?}", row.name),
-                    describe::ROW_UNREACHABLE,
+                    describe::IMPACT_ROW_UNREACHABLE,
                 );
             }
             verifier.check_holders(key, &row)?;
@@ -70,7 +74,7 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     format!("names {:?}, which does not wait at this place", member.id),
-                    describe::REPLICA_HALTS,
+                    describe::IMPACT_REPLICA_HALTS,
                 );
             }
             Ok(())
@@ -79,7 +83,7 @@ impl Verifier<'_> {
 
     fn check_holders(&mut self, key: &[u8], row: &ConcurrencyKey) -> Result<(), StoreError> {
         if !row.holders.is_sorted_by(|one, next| one.queue_position() < next.queue_position()) {
-            self.report(key, "has holders that are out of order", describe::FIRES_EARLY);
+            self.report(key, "has holders that are out of order", describe::IMPACT_FIRES_EARLY);
         }
         for holder in &row.holders {
             let needs_slot = |trigger: &LinkedTrigger| {
@@ -90,17 +94,20 @@ impl Verifier<'_> {
                 self.report(
                     key,
                     format!("has the holder {:?}, which needs no slot", holder.id),
-                    describe::STAYS_BLOCKED,
+                    describe::IMPACT_STAYS_BLOCKED,
                 );
                 continue;
             };
             // A holder that has fired never gives up its slot, so only the others must obey the order and the limit.
             let overtakes_queue =
                 row.queue_head.as_ref().is_some_and(|head| head.queue_position() < holder.queue_position());
-            if !trigger.has_fired && !holder.has_fired && (overtakes_queue || row.holders.len() > row.limit as usize) {
+            if !trigger.has_fired
+                && !holder.is_known_to_have_fired
+                && (overtakes_queue || row.holders.len() > row.limit as usize)
+            {
                 let message =
                     format!("has the holder {:?}, which is above the limit or later than the queue", holder.id);
-                self.report(key, message, describe::FIRES_EARLY);
+                self.report(key, message, describe::IMPACT_FIRES_EARLY);
             }
         }
         Ok(())
@@ -109,7 +116,7 @@ impl Verifier<'_> {
     fn check_queue(&mut self, key: &[u8], hash: IdHash, row: &ConcurrencyKey) -> Result<(), StoreError> {
         let mut queued = 0;
         let mut head = None;
-        let end = keys::concurrency_queue(hash, Position::end_of(Timestamp::MAX));
+        let end = keys::concurrency_queue(hash, Position::last_possible_at(Timestamp::MAX));
         self.store.scan(&keys::concurrency_queue(hash, Position::MIN), &end, &mut |_, value| {
             if queued == 0 {
                 head = links::decode::<QueuedTrigger>(value).ok().map(|first| first.member);
@@ -122,21 +129,25 @@ impl Verifier<'_> {
                 "has the wrong length or head: its queue has {queued} rows, and it counts {}",
                 row.queue_length
             );
-            self.report(key, message, describe::STAYS_BLOCKED);
+            self.report(key, message, describe::IMPACT_STAYS_BLOCKED);
         }
         // A free slot beside a queue is valid only while a follow-up that advances the queue is pending.
         if queued > 0
             && row.holders.len() < row.limit as usize
-            && !self.link_facts.pending_moves.contains(&PendingMove::AdvanceKeyQueue(hash.0))
+            && !self.link_facts.pending_moves.contains(&PendingMove::FillConcurrencySlots(hash.0))
         {
-            self.report(key, "has a free slot, so its queue is blocked without an obstacle", describe::STAYS_BLOCKED);
+            self.report(
+                key,
+                "has a free slot, so its queue is blocked without an obstacle",
+                describe::IMPACT_STAYS_BLOCKED,
+            );
         }
         Ok(())
     }
 
     fn find_member(&self, namespace: &str, member: &ConcurrencyKeyMember) -> Result<Option<LinkedTrigger>, StoreError> {
         Ok(self
-            .find_linked(namespace, &member.id)?
+            .find_unended_linked_trigger(namespace, &member.id)?
             .filter(|trigger| trigger.links.queue_position() == member.queue_position()))
     }
 }
@@ -144,6 +155,6 @@ impl Verifier<'_> {
 /// Returns the concurrency key in which a trigger must hold a slot, or wait for one. A dead letter keeps its slot only
 /// if the key is strict.
 fn required_concurrency_key(class: Class, links: &TriggerLinks) -> Option<&str> {
-    let concurrency = links.concurrency.as_ref().filter(|_| !links.waits_for_triggers())?;
+    let concurrency = links.concurrency.as_ref().filter(|_| !links.waits_for_dependencies_or_children())?;
     (class != Class::Dead || concurrency.strict).then_some(&concurrency.key)
 }

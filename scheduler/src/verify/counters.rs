@@ -14,20 +14,20 @@ use super::{LaneTally, Verifier, describe, has_minute_counters};
 impl Verifier<'_> {
     pub(super) fn check_counters(&mut self) -> Result<(), StoreError> {
         self.check_minute_counters()?;
-        for tag in [keys::UNFINISHED_COUNT, keys::COMPLETIONS] {
-            self.for_each_row(tag, |verifier, key, value| {
-                let is_known_lane = verifier.known_lane_of(key).is_some();
+        for table_tag in [keys::UNFINISHED_COUNT, keys::COMPLETION_COUNT] {
+            self.for_each_row(table_tag, |verifier, key, value| {
+                let is_known_lane = verifier.known_lane_or_report(key).is_some();
                 if is_known_lane && (key.len() != 5 || value.len() != 8) {
                     verifier.report(
                         key,
                         format!("is malformed: its value has {} bytes", value.len()),
-                        describe::REPLICA_HALTS,
+                        describe::IMPACT_REPLICA_HALTS,
                     );
                 }
                 Ok(())
             })?;
         }
-        for topic in self.topics.clone().into_iter().flatten() {
+        for topic in self.topics_by_number.clone().into_iter().flatten() {
             for class in Class::ALL {
                 self.check_lane_counters(LaneId::new(topic.id, class))?;
             }
@@ -39,22 +39,22 @@ impl Verifier<'_> {
     /// `counted_phrase` describes the counted triggers in a report, such as "have links".
     pub(super) fn check_topic_counters(
         &mut self,
-        tag: u8,
+        table_tag: u8,
         counter_key: fn(TopicId) -> [u8; 5],
         count_in_lane: fn(&LaneTally) -> u64,
         counted_phrase: &str,
         consequence: &'static str,
     ) -> Result<(), StoreError> {
-        self.for_each_row(tag, |verifier, key, value| {
-            let topic = keys::topic_of_counter(key).and_then(|topic| verifier.topics.get(topic.0 as usize));
+        self.for_each_row(table_tag, |verifier, key, value| {
+            let topic = keys::topic_of_counter(key).and_then(|topic| verifier.topics_by_number.get(topic.0 as usize));
             if topic.is_none() || value.len() != 8 {
-                verifier.report(key, "is malformed, or belongs to an unknown topic", describe::REPLICA_HALTS);
+                verifier.report(key, "is malformed, or belongs to an unknown topic", describe::IMPACT_REPLICA_HALTS);
             }
             Ok(())
         })?;
-        for topic in self.topics.iter().flatten().map(|topic| topic.id).collect::<Vec<_>>() {
+        for topic in self.topics_by_number.iter().flatten().map(|topic| topic.id).collect::<Vec<_>>() {
             let rows: u64 =
-                Class::ALL.into_iter().map(|class| count_in_lane(self.lane_tally(LaneId::new(topic, class)))).sum();
+                Class::ALL.into_iter().map(|class| count_in_lane(self.lane_tally_mut(LaneId::new(topic, class)))).sum();
             let key = counter_key(topic);
             let count = read_counter(self.store, &key)?;
             if count != rows as i64 {
@@ -65,16 +65,16 @@ impl Verifier<'_> {
     }
 
     fn check_lane_counters(&mut self, lane: LaneId) -> Result<(), StoreError> {
-        let tally = *self.lane_tally(lane);
+        let tally = *self.lane_tally_mut(lane);
         let key = keys::unfinished_counter(lane);
         let stored_unfinished = read_counter(self.store, &key)?;
-        let actual_unfinished = tally.trigger_rows as i64 - tally.completed as i64;
+        let actual_unfinished = tally.trigger_rows as i64 - tally.rows_completed_in_runs as i64;
         if stored_unfinished != actual_unfinished {
             let message = format!(
                 "is {stored_unfinished} but should be {actual_unfinished}: the lane has {} rows, of which {} are completed",
-                tally.trigger_rows, tally.completed
+                tally.trigger_rows, tally.rows_completed_in_runs
             );
-            self.report(&key, message, describe::COUNTS_WRONG);
+            self.report(&key, message, describe::IMPACT_COUNTS_WRONG);
         }
         // Old completions leave no row, so only a lower bound can be checked.
         let key = keys::completions_counter(lane);
@@ -84,7 +84,7 @@ impl Verifier<'_> {
             self.report(
                 &key,
                 format!("is {completions_counter}, but {stored_completions} completions are still stored"),
-                describe::COUNTS_WRONG,
+                describe::IMPACT_COUNTS_WRONG,
             );
         }
         Ok(())
@@ -93,24 +93,24 @@ impl Verifier<'_> {
     /// Checks the minute counters, and finds those without rows. Minutes with rows were compared during the scan of
     /// triggers.
     fn check_minute_counters(&mut self) -> Result<(), StoreError> {
-        let current_minute = keys::minute_of(self.watermark());
+        let current_minute = keys::start_of_minute(self.watermark());
         self.for_each_row(keys::MINUTE_COUNT, |verifier, key, value| {
             verifier.summary.minute_counters += 1;
             let Some((minute, lane)) = keys::minute_counter_fields(key).filter(|_| key.len() == 13) else {
-                return verifier.skip_malformed_key(key);
+                return verifier.report_malformed_key_and_continue(key);
             };
             if value.len() != 8 {
                 verifier.report(
                     key,
                     format!("is malformed: its value has {} bytes", value.len()),
-                    describe::REPLICA_HALTS,
+                    describe::IMPACT_REPLICA_HALTS,
                 );
             }
-            if verifier.topic(lane).is_none() || !has_minute_counters(lane) || keys::minute_of(minute) != minute {
+            if verifier.topic(lane).is_none() || !has_minute_counters(lane) || keys::start_of_minute(minute) != minute {
                 verifier.report(
                     key,
                     "belongs to an unknown topic or a dead lane, or does not start at a whole minute",
-                    describe::COUNTS_WRONG,
+                    describe::IMPACT_COUNTS_WRONG,
                 );
                 return Ok(());
             }
@@ -118,21 +118,21 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     format!("is older than the watermark's minute, which starts at {current_minute}"),
-                    describe::COUNTS_WRONG,
+                    describe::IMPACT_COUNTS_WRONG,
                 );
                 return Ok(());
             }
             let count = decode_counter(value);
             if count < 0 {
-                verifier.report(key, format!("is negative: {count}"), describe::COUNTS_WRONG);
+                verifier.report(key, format!("is negative: {count}"), describe::IMPACT_COUNTS_WRONG);
             } else if count > 0 && minute > current_minute {
-                let key_at = |due| keys::trigger(lane, Position::start_of(due));
+                let key_at = |due| keys::trigger(lane, Position::first_possible_at(due));
                 let end = minute.after(crate::time::Delay::from_millis(60_000));
                 if !read::has_key_between(verifier.store, &key_at(minute), &key_at(end))? {
                     verifier.report(
                         key,
                         format!("is {count}, but no trigger is due in that minute"),
-                        describe::COUNTS_WRONG,
+                        describe::IMPACT_COUNTS_WRONG,
                     );
                 }
             }

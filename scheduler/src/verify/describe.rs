@@ -6,17 +6,20 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position};
 use crate::record::Topic;
 
-pub const REPLICA_HALTS: &str = "a replica halts when it reads this row";
-pub const ROW_UNREACHABLE: &str =
+pub const IMPACT_REPLICA_HALTS: &str = "a replica halts when it reads this row";
+pub const IMPACT_ROW_UNREACHABLE: &str =
     "nothing refers to this row: it wastes space, and shows that rows were lost or come from another version";
-pub const REPLICA_DIVERGES: &str = "this replica may reply or decide differently from the others";
-pub const TRIGGER_LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
-pub const TRIGGER_ORPHANED: &str = "as leader, this replica would deliver a trigger that cannot be found by its id";
-pub const COUNTS_WRONG: &str = "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
-pub const CAMPAIGN_WRONG: &str = "a campaign's progress is wrong, or is not deleted on time; delivery is not affected";
-pub const STAYS_BLOCKED: &str = "a trigger may stay blocked forever on this replica";
-pub const FIRES_EARLY: &str = "a trigger may fire on this replica before its links allow it";
-pub const LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
+pub const IMPACT_REPLICA_DIVERGES: &str = "this replica may reply or decide differently from the others";
+pub const IMPACT_TRIGGER_LOST: &str = "a trigger is lost on this replica: as leader, the replica would not deliver it";
+pub const IMPACT_TRIGGER_ORPHANED: &str =
+    "as leader, this replica would deliver a trigger that cannot be found by its id";
+pub const IMPACT_COUNTS_WRONG: &str =
+    "the topic's forecast and counts are wrong; the only effect on delivery is a recount";
+pub const IMPACT_CAMPAIGN_WRONG: &str =
+    "a campaign's progress is wrong, or is not deleted on time; delivery is not affected";
+pub const IMPACT_STAYS_BLOCKED: &str = "a trigger may stay blocked forever on this replica";
+pub const IMPACT_FIRES_EARLY: &str = "a trigger may fire on this replica before its links allow it";
+pub const IMPACT_LISTS_WRONG: &str = "an ended trigger may be missing from lists, be listed twice, or never be deleted";
 
 /// Describes the row that has this key. `topics` is indexed by topic number, with `None` for an unreadable topic.
 ///
@@ -40,10 +43,10 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             Some(number) => format!("settings of {}", topic(number, topics)),
             None => "settings of a topic with a malformed key".to_owned(),
         },
-        Some(&keys::LANE) => format!("marks{}", lane()),
+        Some(&keys::LANE_MARKS) => format!("marks{}", lane()),
         Some(&keys::TRIGGER) => format!("trigger{}", lane_and_position()),
         Some(&keys::ID) => format!("id with the hash {}", hex(&key[1..])),
-        Some(&keys::RUN) => match (keys::lane_of(key), keys::run_fields(key)) {
+        Some(&keys::RUN) => match (keys::lane_of(key), keys::decode_run_key(key)) {
             (Some(lane), Some((due, scheduling, completing))) => {
                 let lane = self::lane(lane, topics);
                 format!("run of {lane}, due {due}, scheduled by entry {scheduling}, completed by entry {completing}")
@@ -55,7 +58,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             None => "fire record with a malformed key".to_owned(),
         },
         // The range of triggers that one entry allowed to fire in a paused or rate-limited lane.
-        Some(&keys::RELEASE) => format!("release{}", lane_and_position()),
+        Some(&keys::RELEASED_RANGE) => format!("release{}", lane_and_position()),
         Some(&keys::MINUTE_COUNT) => match keys::minute_counter_fields(key).filter(|_| key.len() == 13) {
             Some((minute, lane)) => format!("count of {} in the minute from {minute}", self::lane(lane, topics)),
             None => "count of a minute with a malformed key".to_owned(),
@@ -64,12 +67,12 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
         Some(&keys::NAMESPACE) => format!("settings of namespace {:?}", String::from_utf8_lossy(&key[1..])),
         Some(&keys::DELETED_TOPIC_VERSION) => "highest version of a deleted topic".to_owned(),
         Some(&keys::ERASURE) => "time of an erasure".to_owned(),
-        Some(&keys::COMPLETIONS) => format!("counter of completions{}", lane()),
+        Some(&keys::COMPLETION_COUNT) => format!("counter of completions{}", lane()),
         Some(&keys::EXPIRY) => match keys::expiry_fields(key).filter(|_| key.len() == 25) {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),
         },
-        Some(&keys::HISTORY) => format!("history{}", lane_and_position()),
+        Some(&keys::INDIVIDUALLY_ENDED_INDEX) => format!("history{}", lane_and_position()),
         Some(&keys::LINKED_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),
             None => "counter of triggers with links with a malformed key".to_owned(),
@@ -119,7 +122,7 @@ fn topic(number: u32, topics: &[Option<Topic>]) -> String {
 }
 
 fn campaign(key: &[u8]) -> String {
-    match keys::campaign_names(key) {
+    match keys::campaign_fields(key) {
         Some([namespace, topic, name]) => format!("the campaign {name:?} of {namespace}/{topic}"),
         None => "a campaign with a malformed key".to_owned(),
     }

@@ -3,7 +3,7 @@
 
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
-use crate::record::{IdRecord, Stage, decode_history, trigger_id};
+use crate::record::{IdRecord, Stage, decode_ended_details, decode_trigger_id};
 use crate::store::StoreError;
 
 use super::{Verifier, describe};
@@ -22,40 +22,49 @@ impl Verifier<'_> {
     fn check_expiry(&mut self, key: &[u8], history_key: &[u8], referenced_count: &mut u64) -> Result<(), StoreError> {
         self.summary.ended_individually += 1;
         let Some((visible_until, hash)) = keys::expiry_fields(key).filter(|_| key.len() == 25) else {
-            return self.skip_malformed_key(key);
+            return self.report_malformed_key_and_continue(key);
         };
         let location = keys::lane_of(history_key).zip(keys::position_of(history_key));
-        let Some((lane, position)) = location.filter(|_| history_key.first() == Some(&keys::HISTORY)) else {
-            self.report(key, "does not contain the key of a history row", describe::LISTS_WRONG);
+        let Some((lane, position)) = location.filter(|_| history_key.first() == Some(&keys::INDIVIDUALLY_ENDED_INDEX))
+        else {
+            self.report(key, "does not contain the key of a history row", describe::IMPACT_LISTS_WRONG);
             return Ok(());
         };
-        match self.store.get(history_key)?.map(|value| trigger_id(&value).map(str::to_owned)) {
+        match self.store.get(history_key)?.map(|value| decode_trigger_id(&value).map(str::to_owned)) {
             Some(Ok(id)) => {
                 *referenced_count += 1;
                 let topic = self.topic(lane);
                 if topic.is_some_and(|topic| IdHash::of(&topic.namespace, &id) != hash) {
-                    self.report(key, format!("refers to the history of a different id, {id:?}"), describe::LISTS_WRONG);
+                    self.report(
+                        key,
+                        format!("refers to the history of a different id, {id:?}"),
+                        describe::IMPACT_LISTS_WRONG,
+                    );
                 }
             }
             // The scan of the history reports this row.
             Some(Err(_)) => *referenced_count += 1,
             None => {
-                let row = describe::row(history_key, &self.topics);
-                self.report(key, format!("refers to a missing row: {row}"), describe::LISTS_WRONG);
+                let row = describe::row(history_key, &self.topics_by_number);
+                self.report(key, format!("refers to a missing row: {row}"), describe::IMPACT_LISTS_WRONG);
             }
         }
         // If a trigger was completed in a run and its id was then scheduled again (restarted), the id row belongs to
         // the new trigger, so it cannot match. The sweep may delete the run a few milliseconds before this row; the
-        // position is then below the `forgotten` mark, before which every trigger is past its retention.
-        if self.is_restarted(lane, position)?
-            && (position < self.lane_marks(lane).forgotten || self.is_in_a_run(lane, position, hash)?)
+        // position is then below the `retention_floor` mark, before which every trigger is past its retention.
+        if self.was_id_scheduled_again(lane, position)?
+            && (position < self.lane_marks(lane).retention_floor || self.is_in_a_run(lane, position, hash)?)
             && !self.id_ended_at(hash, position)?
         {
             return Ok(());
         }
         let Some(Ok(record)) = self.store.get(&keys::id(hash))?.map(|value| IdRecord::decode(&value)) else {
             if visible_until > self.watermark() {
-                self.report(key, "belongs to an id whose row is missing or unreadable", describe::REPLICA_DIVERGES);
+                self.report(
+                    key,
+                    "belongs to an id whose row is missing or unreadable",
+                    describe::IMPACT_REPLICA_DIVERGES,
+                );
             }
             return Ok(());
         };
@@ -63,13 +72,13 @@ impl Verifier<'_> {
             && record.visible_until == visible_until
             && (record.lane, record.position) == (lane, position);
         if is_same_trigger {
-            self.referenced_by_ids.expiry_rows += 1;
+            self.found_id_target_counts.expiry_rows += 1;
         } else if visible_until > self.watermark() {
             let id_position = describe::position(record.position);
             self.report(
                 key,
                 format!("does not match its id row, which has the stage {:?} at {id_position}", record.stage),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
         Ok(())
@@ -84,16 +93,16 @@ impl Verifier<'_> {
     /// Checks the history rows, and returns their number.
     fn check_history(&mut self) -> Result<u64, StoreError> {
         let mut rows = 0;
-        self.for_each_row(keys::HISTORY, |verifier, key, value| {
+        self.for_each_row(keys::INDIVIDUALLY_ENDED_INDEX, |verifier, key, value| {
             rows += 1;
-            let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
+            let Some(lane) = verifier.known_lane_or_report(key) else { return Ok(()) };
             if keys::position_of(key).is_none() {
-                verifier.report(key, "has a malformed key", describe::REPLICA_HALTS);
+                verifier.report(key, "has a malformed key", describe::IMPACT_REPLICA_HALTS);
             }
             if !lane.class().is_first_attempt() {
-                verifier.report(key, "is not in a first-attempt lane", describe::LISTS_WRONG);
+                verifier.report(key, "is not in a first-attempt lane", describe::IMPACT_LISTS_WRONG);
             }
-            if let Err(error) = decode_history(&bytes::Bytes::copy_from_slice(value)) {
+            if let Err(error) = decode_ended_details(&bytes::Bytes::copy_from_slice(value)) {
                 verifier.report_unreadable(key, error);
             }
             Ok(())
@@ -105,10 +114,11 @@ impl Verifier<'_> {
     fn report_history_without_expiry(&mut self) -> Result<(), StoreError> {
         let mut has_reported = false;
         let mut first_candidate = None;
-        self.for_each_row(keys::HISTORY, |verifier, key, value| {
+        self.for_each_row(keys::INDIVIDUALLY_ENDED_INDEX, |verifier, key, value| {
             // The first scan of this table has already counted the row.
             verifier.summary.rows -= 1;
-            let (Some(lane), Some(position), Ok(id)) = (keys::lane_of(key), keys::position_of(key), trigger_id(value))
+            let (Some(lane), Some(position), Ok(id)) =
+                (keys::lane_of(key), keys::position_of(key), decode_trigger_id(value))
             else {
                 return Ok(());
             };
@@ -123,7 +133,7 @@ impl Verifier<'_> {
             };
             let expiry = verifier.store.get(&keys::expiry(record.visible_until, hash))?;
             if expiry.as_deref() != Some(key) {
-                verifier.report(key, format!("has no expiry row (id {id:?})"), describe::LISTS_WRONG);
+                verifier.report(key, format!("has no expiry row (id {id:?})"), describe::IMPACT_LISTS_WRONG);
                 has_reported = true;
             }
             Ok(())
@@ -133,7 +143,7 @@ impl Verifier<'_> {
             self.report(
                 &key,
                 "this or another history row has neither an expiry row nor an id row",
-                describe::LISTS_WRONG,
+                describe::IMPACT_LISTS_WRONG,
             );
         }
         Ok(())

@@ -2,7 +2,7 @@
 //! entry that set it. A **release** has the positions that one entry fired in a paused or rate-limited lane.
 
 use crate::keys;
-use crate::record::{decode_fire_record, decode_release};
+use crate::record::{decode_fire_record_index, decode_released_range};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -16,15 +16,15 @@ impl Verifier<'_> {
         self.for_each_row(keys::FIRE_RECORD, |verifier, key, value| {
             // A key is the table's tag and 8 bytes of time.
             let Some(time) = keys::fire_record_time(key).filter(|_| key.len() == 9) else {
-                return verifier.skip_malformed_key(key);
+                return verifier.report_malformed_key_and_continue(key);
             };
-            let Some(index) = verifier.ok_or_report(key, decode_fire_record(value)) else { return Ok(()) };
+            let Some(index) = verifier.ok_or_report(key, decode_fire_record_index(value)) else { return Ok(()) };
             if time > watermark || index > applied_index {
                 let message = format!(
                     "refers to entry {index}, and is newer than the last applied entry ({applied_index} at {watermark})"
                 );
                 // The last argument describes the consequence of the damage.
-                verifier.report(key, message, describe::REPLICA_DIVERGES);
+                verifier.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
             }
             if let Some((previous_time, previous_index)) =
                 previous_record.filter(|(_, previous_index)| *previous_index >= index)
@@ -35,7 +35,7 @@ impl Verifier<'_> {
                         "refers to entry {index}, but the earlier record for {previous_time} \
                          refers to entry {previous_index}"
                     ),
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
             previous_record = Some((time, index));
@@ -45,26 +45,26 @@ impl Verifier<'_> {
             self.report(
                 &keys::fire_record(watermark),
                 "is missing, although the watermark is at that time",
-                describe::REPLICA_HALTS,
+                describe::IMPACT_REPLICA_HALTS,
             );
         }
         Ok(())
     }
 
-    pub(super) fn check_release_records(&mut self) -> Result<(), StoreError> {
+    pub(super) fn check_released_ranges(&mut self) -> Result<(), StoreError> {
         let applied_index = self.meta.applied_index;
         let watermark = self.watermark();
-        self.for_each_row(keys::RELEASE, |verifier, key, value| {
-            let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
+        self.for_each_row(keys::RELEASED_RANGE, |verifier, key, value| {
+            let Some(lane) = verifier.known_lane_or_report(key) else { return Ok(()) };
             let Some(upper) = keys::position_of(key) else {
-                return verifier.skip_malformed_key(key);
+                return verifier.report_malformed_key_and_continue(key);
             };
-            let Some((lower, fired)) = verifier.ok_or_report(key, decode_release(value)) else { return Ok(()) };
+            let Some((lower, fired)) = verifier.ok_or_report(key, decode_released_range(value)) else { return Ok(()) };
             if lower >= upper {
                 verifier.report(
                     key,
                     format!("has an empty range: it starts after {}", describe::position(lower)),
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
             if upper.due > watermark || fired.time > watermark || fired.index > applied_index {
@@ -72,10 +72,14 @@ impl Verifier<'_> {
                     "is newer than the last applied entry: it was written by entry {} at {}",
                     fired.index, fired.time
                 );
-                verifier.report(key, message, describe::REPLICA_DIVERGES);
+                verifier.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
             }
             if !lane.class().is_first_attempt() {
-                verifier.report(key, "is in a retry or dead lane, which stores no releases", describe::ROW_UNREACHABLE);
+                verifier.report(
+                    key,
+                    "is in a retry or dead lane, which stores no releases",
+                    describe::IMPACT_ROW_UNREACHABLE,
+                );
             }
             Ok(())
         })

@@ -4,8 +4,8 @@
 use crate::keys::{self, IdHash};
 use crate::lane::{LaneId, Position};
 use crate::machine::idempotency::REMEMBERED_REQUESTS_MAX;
-use crate::record::{IdRecord, Run, Stage, StoredReceipt, trigger_id};
-use crate::reply::Outcome;
+use crate::record::{IdRecord, Run, Stage, StoredReceipt, decode_trigger_id};
+use crate::reply::TriggerStatus;
 use crate::store::StoreError;
 
 use super::{ReferenceCounts, Verifier, describe};
@@ -28,18 +28,21 @@ impl Verifier<'_> {
     pub(super) fn check_ids(&mut self) -> Result<(), StoreError> {
         let mut id_references = ReferenceCounts::default();
         self.for_each_row(keys::ID, |verifier, key, value| {
-            verifier.summary.ids += 1;
+            verifier.summary.id_records += 1;
             let Some(record) = verifier.ok_or_report(key, IdRecord::decode(value)) else { return Ok(()) };
             // A key is the table's tag byte and a hash of 16 bytes.
             if key.len() != 17 {
-                verifier.report(key, "has a malformed key", describe::ROW_UNREACHABLE);
+                verifier.report(key, "has a malformed key", describe::IMPACT_ROW_UNREACHABLE);
                 return Ok(());
             }
             if verifier.topic(record.lane).is_none() {
                 verifier.report(
                     key,
-                    format!("refers to a lane of an unknown topic: {}", describe::lane(record.lane, &verifier.topics)),
-                    describe::REPLICA_HALTS,
+                    format!(
+                        "refers to a lane of an unknown topic: {}",
+                        describe::lane(record.lane, &verifier.topics_by_number)
+                    ),
+                    describe::IMPACT_REPLICA_HALTS,
                 );
                 return Ok(());
             }
@@ -53,7 +56,7 @@ impl Verifier<'_> {
             Ok(())
         })?;
         // The earlier scans counted each referenced row that exists, so equal counts mean that none is missing.
-        if id_references == self.referenced_by_ids { Ok(()) } else { self.report_dangling_ids() }
+        if id_references == self.found_id_target_counts { Ok(()) } else { self.report_dangling_ids() }
     }
 
     fn target_of(&self, record: &IdRecord) -> IdTarget {
@@ -64,7 +67,7 @@ impl Verifier<'_> {
             // `Live` means that the trigger is in a lane of first attempts. A completion in a run does not rewrite the
             // id row, so its stage stays `Live`. Everything before `retention_floor` is past its retention.
             Stage::Live if record.position >= marks.floor => IdTarget::TriggerRow,
-            Stage::Live if record.position >= marks.forgotten => IdTarget::RunItem,
+            Stage::Live if record.position >= marks.retention_floor => IdTarget::RunItem,
             Stage::Live => IdTarget::Nothing,
         }
     }
@@ -77,22 +80,22 @@ impl Verifier<'_> {
             self.report(
                 key,
                 format!("is newer than the last applied entry: {location}, created at {}", record.created),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
         let extras = &record.extras;
         if extras.recent_requests.len() > REMEMBERED_REQUESTS_MAX {
             let message =
                 format!("stores {} requests, but the limit is {REMEMBERED_REQUESTS_MAX}", extras.recent_requests.len());
-            self.report(key, message, describe::REPLICA_DIVERGES);
+            self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
         let receipts = extras.recent_requests.iter().map(|remembered| remembered.receipt.as_ref());
-        let is_readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.receipt().is_ok());
+        let is_readable = |receipt: Option<&StoredReceipt>| receipt.is_some_and(|receipt| receipt.to_receipt().is_ok());
         if !receipts.into_iter().all(is_readable) {
             self.report_unreadable(key, "a stored reply is invalid");
         }
         if record.stage == Stage::Ended {
-            match extras.final_receipt.as_ref().map(StoredReceipt::receipt) {
+            match extras.final_receipt.as_ref().map(StoredReceipt::to_receipt) {
                 Some(Ok(receipt)) => {
                     let end = Position { due: receipt.due, generation: receipt.generation };
                     if end != record.position || receipt.decided_at > watermark || receipt.log_index > applied_index {
@@ -102,11 +105,11 @@ impl Verifier<'_> {
                                 "has a receipt that does not match its position or the last applied entry: {}",
                                 describe::position(end)
                             ),
-                            describe::REPLICA_DIVERGES,
+                            describe::IMPACT_REPLICA_DIVERGES,
                         );
                     }
-                    if receipt.outcome == Outcome::Completed {
-                        self.lane_tally(record.lane).completed_individually += 1;
+                    if receipt.outcome == TriggerStatus::Completed {
+                        self.lane_tally_mut(record.lane).completed_individually += 1;
                     }
                 }
                 _ => self.report_unreadable(key, "its final receipt is missing or invalid"),
@@ -125,7 +128,8 @@ impl Verifier<'_> {
             };
             let lane = record.lane;
             let position = record.position;
-            let location = format!("{}, {}", describe::lane(lane, &verifier.topics), describe::position(position));
+            let location =
+                format!("{}, {}", describe::lane(lane, &verifier.topics_by_number), describe::position(position));
             match verifier.target_of(&record) {
                 IdTarget::TriggerRow => {
                     let row = verifier.store.get(&keys::trigger(lane, position))?;
@@ -138,13 +142,13 @@ impl Verifier<'_> {
                         verifier.report(
                             key,
                             format!("refers to a missing trigger: {location}"),
-                            describe::TRIGGER_LOST,
+                            describe::IMPACT_TRIGGER_LOST,
                         );
                     } else if row_hash.flatten().is_some_and(|other| other.0 != hash) {
                         verifier.report(
                             key,
                             format!("refers to the trigger of another id: {location}"),
-                            describe::TRIGGER_LOST,
+                            describe::IMPACT_TRIGGER_LOST,
                         );
                     }
                 }
@@ -153,17 +157,17 @@ impl Verifier<'_> {
                         verifier.report(
                             key,
                             format!("refers to a trigger before the floor that no run has completed: {location}"),
-                            describe::TRIGGER_LOST,
+                            describe::IMPACT_TRIGGER_LOST,
                         );
                     }
                 }
                 IdTarget::History => {
                     let expiry_row = verifier.store.get(&keys::expiry(record.visible_until, IdHash(hash)))?;
-                    let history = keys::history(lane, position);
+                    let history = keys::individually_ended_index(lane, position);
                     if expiry_row.as_deref() != Some(&history[..]) || verifier.store.get(&history)?.is_none() {
                         let message =
                             format!("has ended, but its history row or expiry row is missing or wrong: {location}");
-                        verifier.report(key, message, describe::LISTS_WRONG);
+                        verifier.report(key, message, describe::IMPACT_LISTS_WRONG);
                     }
                 }
                 IdTarget::Nothing => {}
@@ -174,7 +178,7 @@ impl Verifier<'_> {
 
     fn id_hash_of_row(&self, lane: LaneId, row: &[u8]) -> Option<IdHash> {
         let topic = self.topic(lane)?;
-        trigger_id(row).ok().map(|id| IdHash::of(&topic.namespace, id))
+        decode_trigger_id(row).ok().map(|id| IdHash::of(&topic.namespace, id))
     }
 
     pub(super) fn is_in_a_run(&self, lane: LaneId, position: Position, hash: IdHash) -> Result<bool, StoreError> {
@@ -184,7 +188,7 @@ impl Verifier<'_> {
         let mut is_in_run = false;
         self.store.scan(&from, &to, &mut |_, value| {
             if let Ok(run) = Run::decode(value)
-                && let Some((group, item)) = run.find_item(command_index)
+                && let Some((group, item)) = run.find_group_and_index(command_index)
             {
                 is_in_run = IdHash::of(&topic.namespace, &group.ids[item]) == hash;
             }

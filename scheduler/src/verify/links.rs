@@ -3,7 +3,7 @@
 //! A trigger that has ended has no links, so only the pending children and the dead letters of a parent can be counted.
 //! A trigger's list of dependents is pruned lazily, so it may name triggers that no longer wait.
 //!
-//! Each finding names its consequence with a text such as `describe::STAYS_BLOCKED`.
+//! Each finding names its consequence with a text such as `describe::IMPACT_STAYS_BLOCKED`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use prost::Message;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId};
-use crate::record::links::{self, FollowUp, FollowUpMoves, Parent, TriggerLinks};
+use crate::record::links::{self, FollowUp, FollowUpMoves, ParentRow, TriggerLinks};
 use crate::record::{IdRecord, Stage, decode_links};
 use crate::store::StoreError;
 
@@ -27,7 +27,7 @@ pub(super) enum PendingMove {
         may_be_requeued: bool,
     },
     UnblockParent([u8; 16]),
-    AdvanceKeyQueue([u8; 16]),
+    FillConcurrencySlots([u8; 16]),
 }
 
 /// The facts about links that one scan collects for a later one.
@@ -48,9 +48,9 @@ pub(super) struct LinkedTrigger {
 impl Verifier<'_> {
     /// Checks the numbering of the stored follow-ups, and collects their moves.
     pub(super) fn check_follow_ups(&mut self) -> Result<(), StoreError> {
-        let start = self.meta.follow_ups_start;
-        let end = self.meta.follow_ups_end;
-        let mut next = self.meta.follow_ups_start;
+        let start = self.meta.stored_follow_ups_start;
+        let end = self.meta.stored_follow_ups_end;
+        let mut next = self.meta.stored_follow_ups_start;
         self.for_each_row(keys::FOLLOW_UP, |verifier, key, value| {
             if next < end && key == keys::follow_up(next) {
                 next += 1;
@@ -58,7 +58,7 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     format!("is not in the sequence from {start} to before {end}"),
-                    describe::STAYS_BLOCKED,
+                    describe::IMPACT_STAYS_BLOCKED,
                 );
             }
             let Some(FollowUp { namespace, moves }) = verifier.decode_link_row(key, value) else { return Ok(()) };
@@ -79,7 +79,7 @@ impl Verifier<'_> {
                     pending_moves.extend([PendingMove::UnblockParent(hash(&id))])
                 }
                 Some(FollowUpMoves::FillConcurrencySlots(name)) => {
-                    pending_moves.extend([PendingMove::AdvanceKeyQueue(hash(&name))])
+                    pending_moves.extend([PendingMove::FillConcurrencySlots(hash(&name))])
                 }
                 _ => verifier.report_unreadable(key, "it has no valid move"),
             }
@@ -88,7 +88,7 @@ impl Verifier<'_> {
         // An empty sequence must have been reset to 0.
         if next != end || (end > 0 && start == end) {
             let message = format!("has follow-ups from {start} to before {end}, but number {next} is missing");
-            self.report(&keys::meta(), message, describe::REPLICA_HALTS);
+            self.report(&keys::meta(), message, describe::IMPACT_REPLICA_HALTS);
         }
         Ok(())
     }
@@ -102,16 +102,18 @@ impl Verifier<'_> {
         links: &TriggerLinks,
     ) -> Result<(), StoreError> {
         let Some(namespace) = self.topic(lane).map(|topic| topic.namespace.clone()) else { return Ok(()) };
-        self.lane_tally(lane).linked += 1;
+        self.lane_tally_mut(lane).linked += 1;
         if let Err(error) = links.first_attempt_class() {
             self.report_unreadable(key, error);
         }
-        match (lane.class() == Class::Blocked, links.waits_for_triggers()) {
-            (false, true) => self.report(key, "waits for other triggers, but is not blocked", describe::FIRES_EARLY),
-            (true, false) if links.concurrency.is_none() => {
-                self.report(key, "is blocked without an obstacle", describe::STAYS_BLOCKED);
+        match (lane.class() == Class::Blocked, links.waits_for_dependencies_or_children()) {
+            (false, true) => {
+                self.report(key, "waits for other triggers, but is not blocked", describe::IMPACT_FIRES_EARLY)
             }
-            (_, false) => self.check_key_membership(key, &namespace, id, lane.class(), links)?,
+            (true, false) if links.concurrency.is_none() => {
+                self.report(key, "is blocked without an obstacle", describe::IMPACT_STAYS_BLOCKED);
+            }
+            (_, false) => self.check_concurrency_key_membership(key, &namespace, id, lane.class(), links)?,
             (true, true) => {}
         }
         for dependency in links.dependencies.iter().filter(|dependency| dependency.is_awaited()) {
@@ -119,19 +121,20 @@ impl Verifier<'_> {
                 self.report(
                     key,
                     format!("waits for {:?}, which will not notify it", dependency.id),
-                    describe::STAYS_BLOCKED,
+                    describe::IMPACT_STAYS_BLOCKED,
                 );
             }
         }
         if links.waits_for_children() {
-            let counts_row: Option<Parent> = self.get_link_row(&keys::parent_row(IdHash::of(&namespace, id)))?;
+            let counts_row: Option<ParentRow> =
+                self.get_link_row_if_readable(&keys::parent_row(IdHash::of(&namespace, id)))?;
             if counts_row.is_none_or(|counts_row| counts_row.first_generation != links.first_generation) {
-                self.report(key, "waits for children, but their counts are missing", describe::STAYS_BLOCKED);
+                self.report(key, "waits for children, but their counts are missing", describe::IMPACT_STAYS_BLOCKED);
             }
         }
         if !links.parent.is_empty() {
             let hash = IdHash::of(&namespace, &links.parent);
-            let parent: Option<Parent> = self.get_link_row(&keys::parent_row(hash))?;
+            let parent: Option<ParentRow> = self.get_link_row_if_readable(&keys::parent_row(hash))?;
             if let Some(parent) = parent.filter(|parent| parent.has_child(links)) {
                 let (pending, failed) = self.link_facts.child_counts.entry(hash.0).or_default();
                 *(if lane.class() == Class::Dead && !parent.wait_for_dead_letters { failed } else { pending }) += 1;
@@ -155,7 +158,7 @@ impl Verifier<'_> {
         if is_pending(false) || (links.ignore_failed_dependencies && is_pending(true)) {
             return Ok(true);
         }
-        Ok(self.find_linked(namespace, dependency_id)?.is_some_and(|trigger| {
+        Ok(self.find_unended_linked_trigger(namespace, dependency_id)?.is_some_and(|trigger| {
             let has_missed_result = trigger.class == Class::Dead && links.ignore_failed_dependencies;
             !has_missed_result && trigger.links.dependents.iter().any(|listed| listed.first_generation == dependent)
         }))
@@ -163,7 +166,7 @@ impl Verifier<'_> {
 
     pub(super) fn check_parents(&mut self) -> Result<(), StoreError> {
         self.for_each_row(keys::PARENT_ROW, |verifier, key, value| {
-            let Some(Parent { namespace, id, first_generation, counts, .. }) = verifier.decode_link_row(key, value)
+            let Some(ParentRow { namespace, id, first_generation, counts, .. }) = verifier.decode_link_row(key, value)
             else {
                 return Ok(());
             };
@@ -171,11 +174,13 @@ impl Verifier<'_> {
             let waits = |trigger: LinkedTrigger| {
                 trigger.links.first_generation == first_generation && trigger.links.waits_for_children()
             };
-            if key != keys::parent_row(hash) || !verifier.find_linked(&namespace, &id)?.is_some_and(waits) {
+            if key != keys::parent_row(hash)
+                || !verifier.find_unended_linked_trigger(&namespace, &id)?.is_some_and(waits)
+            {
                 verifier.report(
                     key,
                     format!("belongs to {id:?}, which does not wait for children"),
-                    describe::REPLICA_HALTS,
+                    describe::IMPACT_REPLICA_HALTS,
                 );
             }
             let (pending, failed) = verifier.link_facts.child_counts.remove(&hash.0).unwrap_or_default();
@@ -185,7 +190,11 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     message,
-                    if counts.pending > pending { describe::STAYS_BLOCKED } else { describe::FIRES_EARLY },
+                    if counts.pending > pending {
+                        describe::IMPACT_STAYS_BLOCKED
+                    } else {
+                        describe::IMPACT_FIRES_EARLY
+                    },
                 );
             }
             // `closed`: the caller has declared that all children are scheduled.
@@ -196,7 +205,7 @@ impl Verifier<'_> {
                 verifier.report(
                     key,
                     format!("should be final, so {id:?} is blocked without an obstacle"),
-                    describe::STAYS_BLOCKED,
+                    describe::IMPACT_STAYS_BLOCKED,
                 );
             }
             Ok(())
@@ -210,12 +219,16 @@ impl Verifier<'_> {
             keys::linked_counter,
             |tally| tally.linked,
             "have links",
-            describe::STAYS_BLOCKED,
+            describe::IMPACT_STAYS_BLOCKED,
         )
     }
 
     /// Returns the trigger with this id, if it has links and has not ended. Other scans report its unreadable rows.
-    pub(super) fn find_linked(&self, namespace: &str, id: &str) -> Result<Option<LinkedTrigger>, StoreError> {
+    pub(super) fn find_unended_linked_trigger(
+        &self,
+        namespace: &str,
+        id: &str,
+    ) -> Result<Option<LinkedTrigger>, StoreError> {
         let hash = IdHash::of(namespace, id);
         let location = self.store.get(&keys::id(hash))?.and_then(|value| IdRecord::decode_location(&value).ok());
         let Some((stage, lane, position)) = location.filter(|location| location.0 != Stage::Ended) else {
@@ -239,7 +252,7 @@ impl Verifier<'_> {
     }
 
     /// Reads a row that another one refers to. An unreadable row counts as missing.
-    pub(super) fn get_link_row<T: Message + Default>(&self, key: &[u8]) -> Result<Option<T>, StoreError> {
+    pub(super) fn get_link_row_if_readable<T: Message + Default>(&self, key: &[u8]) -> Result<Option<T>, StoreError> {
         Ok(self.store.get(key)?.and_then(|value| links::decode(&value).ok()))
     }
 }

@@ -63,7 +63,7 @@ pub struct Summary {
     pub topics: u64,
     /// Trigger rows, including completed ones above the floor.
     pub triggers: u64,
-    pub ids: u64,
+    pub id_records: u64,
     pub completed_in_runs: u64,
     /// Triggers that ended individually and are still retained.
     pub ended_individually: u64,
@@ -86,9 +86,9 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
         on_problem,
         summary: Summary::default(),
         meta: Meta::initial(),
-        topics: Vec::new(),
+        topics_by_number: Vec::new(),
         tallies: BTreeMap::new(),
-        referenced_by_ids: ReferenceCounts::default(),
+        found_id_target_counts: ReferenceCounts::default(),
         link_facts: links::LinkFacts::default(),
         unfinished_by_campaign: BTreeMap::new(),
     };
@@ -106,7 +106,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
     verifier.check_namespaces()?;
     verifier.check_lanes()?;
     verifier.check_fire_records()?;
-    verifier.check_release_records()?;
+    verifier.check_released_ranges()?;
     verifier.check_follow_ups()?;
     verifier.check_triggers()?;
     verifier.check_parents()?;
@@ -127,7 +127,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
 struct LaneTally {
     trigger_rows: u64,
     /// The part of `trigger_rows` that was completed in a run.
-    completed: u64,
+    rows_completed_in_runs: u64,
     /// The part of `trigger_rows` that has links and has not ended.
     linked: u64,
     /// The part of `trigger_rows` that a campaign counts and that has not ended.
@@ -154,9 +154,9 @@ struct Verifier<'a> {
     summary: Summary,
     meta: Meta,
     /// Indexed by topic number. `None` for a topic that cannot be read.
-    topics: Vec<Option<Topic>>,
+    topics_by_number: Vec<Option<Topic>>,
     tallies: BTreeMap<LaneId, LaneTally>,
-    referenced_by_ids: ReferenceCounts,
+    found_id_target_counts: ReferenceCounts,
     /// The data about links that one scan collects for a later one.
     link_facts: links::LinkFacts,
     unfinished_by_campaign: campaigns::UnfinishedByCampaign,
@@ -165,13 +165,13 @@ struct Verifier<'a> {
 impl Verifier<'_> {
     fn report(&mut self, key: &[u8], message: impl Into<String>, consequence: &'static str) {
         self.summary.problems += 1;
-        let row = describe::row(key, &self.topics);
+        let row = describe::row(key, &self.topics_by_number);
         (self.on_problem)(Problem { key: key.to_vec(), row, message: message.into(), consequence });
     }
 
     /// Reports a row that cannot be decoded.
     fn report_unreadable(&mut self, key: &[u8], reason: impl std::fmt::Display) {
-        self.report(key, format!("cannot be read: {reason}"), describe::REPLICA_HALTS);
+        self.report(key, format!("cannot be read: {reason}"), describe::IMPACT_REPLICA_HALTS);
     }
 
     /// Returns a decoded value, or reports its row as unreadable.
@@ -180,8 +180,8 @@ impl Verifier<'_> {
     }
 
     /// Reports a key that cannot be decoded. It returns `Ok`, so that a visitor can go on to the next row.
-    fn skip_malformed_key(&mut self, key: &[u8]) -> Result<(), StoreError> {
-        self.report(key, "has a malformed key", describe::REPLICA_HALTS);
+    fn report_malformed_key_and_continue(&mut self, key: &[u8]) -> Result<(), StoreError> {
+        self.report(key, "has a malformed key", describe::IMPACT_REPLICA_HALTS);
         Ok(())
     }
 
@@ -198,7 +198,7 @@ impl Verifier<'_> {
     }
 
     fn topic(&self, lane: LaneId) -> Option<&Topic> {
-        self.topics.get(lane.topic().0 as usize)?.as_ref()
+        self.topics_by_number.get(lane.topic().0 as usize)?.as_ref()
     }
 
     fn lane_marks(&self, lane: LaneId) -> LaneMarks {
@@ -214,16 +214,16 @@ impl Verifier<'_> {
         self.meta.watermark()
     }
 
-    fn lane_tally(&mut self, lane: LaneId) -> &mut LaneTally {
+    fn lane_tally_mut(&mut self, lane: LaneId) -> &mut LaneTally {
         self.tallies.entry(lane).or_default()
     }
 
     /// Returns the lane in a key. Reports a problem and returns `None` if its topic does not exist.
-    fn known_lane_of(&mut self, key: &[u8]) -> Option<LaneId> {
+    fn known_lane_or_report(&mut self, key: &[u8]) -> Option<LaneId> {
         let lane = keys::lane_of(key);
         let known_lane = lane.filter(|lane| self.topic(*lane).is_some());
         if known_lane.is_none() {
-            self.report(key, "belongs to an unknown topic or lane", describe::ROW_UNREACHABLE);
+            self.report(key, "belongs to an unknown topic or lane", describe::IMPACT_ROW_UNREACHABLE);
         }
         known_lane
     }
@@ -236,7 +236,7 @@ impl Verifier<'_> {
             Some(Err(error)) => self.report_unreadable(&keys::meta(), error),
             None => {
                 if read::has_key_between(self.store, &[keys::META], &[0xff])? {
-                    self.report(&keys::meta(), "is missing, although other rows exist", describe::REPLICA_HALTS);
+                    self.report(&keys::meta(), "is missing, although other rows exist", describe::IMPACT_REPLICA_HALTS);
                 }
             }
         }
@@ -249,7 +249,7 @@ impl Verifier<'_> {
                 "has an impossible applied index or epoch: index {}, epoch {}",
                 self.meta.applied_index, self.meta.epoch
             );
-            self.report(&keys::meta(), message, describe::REPLICA_HALTS);
+            self.report(&keys::meta(), message, describe::IMPACT_REPLICA_HALTS);
         }
         if let Some(sweep) = self.meta.sweep
             && sweep.oldest_due_ms > self.meta.watermark_ms
@@ -258,7 +258,7 @@ impl Verifier<'_> {
                 "has a sweep whose oldest due time, {} ms, is after the watermark of {} ms",
                 sweep.oldest_due_ms, self.meta.watermark_ms
             );
-            self.report(&keys::meta(), message, describe::REPLICA_DIVERGES);
+            self.report(&keys::meta(), message, describe::IMPACT_REPLICA_DIVERGES);
         }
         Ok(())
     }
@@ -279,14 +279,15 @@ impl Verifier<'_> {
         // `IN_CAMPAIGNS_COUNT` is the highest tag of the scheduler's tables.
         let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
-        for (from, to) in [(0, keys::META), (keys::LANE + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]
+        for (from, to) in
+            [(0, keys::META), (keys::LANE_MARKS + 1, keys::TRIGGER), (first_unused_tag, keys::FIRST_DOMAIN_TAG)]
         {
             store.scan(&[from], &[to], &mut |key, _| {
                 self.summary.rows += 1;
                 self.report(
                     key,
                     format!("has the unknown tag {:#04x}", key.first().unwrap_or(&0)),
-                    describe::ROW_UNREACHABLE,
+                    describe::IMPACT_ROW_UNREACHABLE,
                 );
                 ControlFlow::Continue(())
             })?;
@@ -295,7 +296,7 @@ impl Verifier<'_> {
         store.scan(&[keys::META], &[keys::META + 1], &mut |key, _| {
             if key.len() > 1 {
                 long_meta_keys += 1;
-                self.report(key, "has a key longer than one byte", describe::ROW_UNREACHABLE);
+                self.report(key, "has a key longer than one byte", describe::IMPACT_ROW_UNREACHABLE);
             }
             ControlFlow::Continue(())
         })?;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::keys::{self, IdHash};
 use crate::lane::{Generation, LaneId, Position};
-use crate::record::{IdRecord, Run, Stage, trigger_id};
+use crate::record::{IdRecord, Run, Stage, decode_trigger_id};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_3;
@@ -20,22 +20,22 @@ impl Verifier<'_> {
         let mut key_prefix: Option<(LaneId, Timestamp, u64)> = None;
         let mut places = BTreeSet::new();
         self.for_each_row(keys::RUN, |verifier, key, value| {
-            let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
-            let Some((due, scheduling_index, completing_index)) = keys::run_fields(key) else {
-                return verifier.skip_malformed_key(key);
+            let Some(lane) = verifier.known_lane_or_report(key) else { return Ok(()) };
+            let Some((due, scheduling_index, completing_index)) = keys::decode_run_key(key) else {
+                return verifier.report_malformed_key_and_continue(key);
             };
             let Some(run) = verifier.ok_or_report(key, Run::decode(value)) else { return Ok(()) };
             verifier.check_run_fields(key, lane, due, scheduling_index, completing_index, &run);
             if key_prefix.replace((lane, due, scheduling_index)) != Some((lane, due, scheduling_index)) {
                 places.clear();
             }
-            for group in &run.groups {
-                for (&place, id) in group.places.iter().zip(&group.ids) {
-                    if place as usize >= Generation::COMMANDS_PER_ENTRY_MAX {
+            for group in &run.groups_by_firing_entry {
+                for (&place, id) in group.places_in_entry.iter().zip(&group.ids) {
+                    if place as usize >= Generation::GENERATIONS_PER_ENTRY_MAX {
                         verifier.report(
                             key,
                             format!("has the place {place}, which is beyond the limit of an entry"),
-                            describe::REPLICA_HALTS,
+                            describe::IMPACT_REPLICA_HALTS,
                         );
                         continue;
                     }
@@ -44,7 +44,7 @@ impl Verifier<'_> {
                         verifier.report(
                             key,
                             format!("completes {} a second time", describe::position(position)),
-                            describe::REPLICA_DIVERGES,
+                            describe::IMPACT_REPLICA_DIVERGES,
                         );
                         continue;
                     }
@@ -65,7 +65,7 @@ impl Verifier<'_> {
         run: &Run,
     ) {
         if !lane.class().is_first_attempt() {
-            self.report(key, "is in a retry or dead lane, which stores no runs", describe::REPLICA_DIVERGES);
+            self.report(key, "is in a retry or dead lane, which stores no runs", describe::IMPACT_REPLICA_DIVERGES);
         }
         if scheduling_index > completing_index
             || completing_index > self.meta.applied_index
@@ -75,38 +75,41 @@ impl Verifier<'_> {
                 "has an impossible time or entry index: decided at {}, last applied entry {}",
                 run.decided_at, self.meta.applied_index
             );
-            self.report(key, message, describe::REPLICA_DIVERGES);
+            self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
-        if run.visible_until < run.decided_at || run.groups.is_empty() {
+        if run.visible_until < run.decided_at || run.groups_by_firing_entry.is_empty() {
             let message = format!(
                 "is empty or expires before it was decided: {} groups, visible until {}",
-                run.groups.len(),
+                run.groups_by_firing_entry.len(),
                 run.visible_until
             );
-            self.report(key, message, describe::REPLICA_DIVERGES);
+            self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
         // Everything before a lane's `retention_floor`, which the message calls the forgotten mark, is past its
         // retention.
-        let forgotten = self.lane_marks(lane).forgotten;
-        if (Position { due, generation: Generation::new(scheduling_index, 0) }) < forgotten {
+        let retention_floor = self.lane_marks(lane).retention_floor;
+        if (Position { due, generation: Generation::new(scheduling_index, 0) }) < retention_floor {
             let message = format!(
                 "should have been deleted: it lies before the forgotten mark at {}",
-                describe::position(forgotten)
+                describe::position(retention_floor)
             );
-            self.report(key, message, describe::ROW_UNREACHABLE);
+            self.report(key, message, describe::IMPACT_ROW_UNREACHABLE);
         }
-        for group in &run.groups {
+        for group in &run.groups_by_firing_entry {
             if group.fired_index > completing_index || group.fired_time > run.decided_at.as_millis() {
                 self.report(
                     key,
                     format!("was fired by entry {}, after it was completed", group.fired_index),
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
-            let executors: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
-            if executors != group.places.len() as u64 {
-                let message = format!("has executors for {executors} successes, but contains {}", group.places.len());
-                self.report(key, message, describe::REPLICA_DIVERGES);
+            let successes_with_executor: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
+            if successes_with_executor != group.places_in_entry.len() as u64 {
+                let message = format!(
+                    "has executors for {successes_with_executor} successes, but contains {}",
+                    group.places_in_entry.len()
+                );
+                self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
             }
         }
     }
@@ -114,8 +117,9 @@ impl Verifier<'_> {
     /// Returns whether the id of a run's item was restarted: it was scheduled again within its retention, and so no
     /// longer refers to that item. A row at the item's position, in the index of individually ended triggers, marks
     /// this.
-    pub(super) fn is_restarted(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
-        Ok(self.meta.feature_level >= LEVEL_0_3 && self.store.get(&keys::history(lane, position))?.is_some())
+    pub(super) fn was_id_scheduled_again(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
+        Ok(self.meta.feature_level >= LEVEL_0_3
+            && self.store.get(&keys::individually_ended_index(lane, position))?.is_some())
     }
 
     /// Checks one success. Its id must refer to it during its retention. Above the floor its trigger row must exist,
@@ -129,25 +133,25 @@ impl Verifier<'_> {
         visible_until: Timestamp,
     ) -> Result<(), StoreError> {
         self.summary.completed_in_runs += 1;
-        self.lane_tally(lane).run_items += 1;
+        self.lane_tally_mut(lane).run_items += 1;
         let marks = self.lane_marks(lane);
         if !marks.has_fired(position, self.watermark()) {
             self.report(
                 key,
                 format!("completes {}, which has not fired", describe::position(position)),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
         let is_above_floor = position >= marks.floor;
         let row = if is_above_floor { self.store.get(&keys::trigger(lane, position))? } else { None };
         if is_above_floor && (row.is_some() || !self.may_lack_completed_rows()) {
             // The scan of triggers has already checked this row's id row.
-            let has_same_id = row.as_ref().map(|row| trigger_id(row).is_ok_and(|row_id| row_id == id));
+            let has_same_id = row.as_ref().map(|row| decode_trigger_id(row).is_ok_and(|row_id| row_id == id));
             if has_same_id != Some(true) {
                 let defect = if has_same_id.is_none() { "has no row" } else { "has another id" };
                 let message =
                     format!("completes {id:?} at {}, where the trigger {defect}", describe::position(position));
-                self.report(key, message, describe::REPLICA_DIVERGES);
+                self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
             }
             return Ok(());
         }
@@ -160,15 +164,15 @@ impl Verifier<'_> {
         };
         if location == Some((Stage::Live, lane, position)) {
             *(if is_above_floor {
-                &mut self.referenced_by_ids.trigger_rows
+                &mut self.found_id_target_counts.trigger_rows
             } else {
-                &mut self.referenced_by_ids.run_items
+                &mut self.found_id_target_counts.run_items
             }) += 1;
-        } else if visible_until > self.watermark() && !self.is_restarted(lane, position)? {
+        } else if visible_until > self.watermark() && !self.was_id_scheduled_again(lane, position)? {
             let defect = if location.is_some() { "does not match" } else { "is missing" };
             let message =
                 format!("completes {id:?} at {}, but the row of that id {defect}", describe::position(position));
-            self.report(key, message, describe::REPLICA_DIVERGES);
+            self.report(key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
-use crate::record::{LaneMarks, Namespace, Topic, decode_deleted_version, decode_topic_number};
+use crate::record::{LaneMarks, Namespace, Topic, decode_highest_deleted_topic_version, decode_topic_id};
 use crate::store::StoreError;
 
 use super::{Verifier, describe};
@@ -17,19 +17,19 @@ impl Verifier<'_> {
                 Ok(_) => verifier.report(
                     key,
                     "the row contains the settings of another namespace",
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 ),
                 Err(error) => verifier.report_unreadable(key, error),
             }
             Ok(())
         })?;
-        for topic in self.topics.clone().into_iter().flatten() {
-            let paused = crate::read::paused_namespace(self.store, &topic.namespace, &topic.name);
+        for topic in self.topics_by_number.clone().into_iter().flatten() {
+            let paused = crate::read::namespace_whose_pause_applies(self.store, &topic.namespace, &topic.name);
             if paused.is_ok_and(|paused| paused.is_some() != topic.namespace_paused) {
                 self.report(
                     &keys::topic(topic.id),
                     "the pause flag does not match the pause of the namespace",
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
         }
@@ -38,32 +38,36 @@ impl Verifier<'_> {
 
     pub(super) fn check_topics(&mut self) -> Result<(), StoreError> {
         self.for_each_row(keys::TOPIC, |verifier, key, value| {
-            let expected = verifier.topics.len() as u32;
+            let expected = verifier.topics_by_number.len() as u32;
             let max = crate::machine::topic_numbers_max(verifier.meta.feature_level);
             let Some(number) = describe::parse_topic_number(key).filter(|number| *number < max) else {
-                verifier.report(key, "the key is malformed, or the topic number is too large", describe::REPLICA_HALTS);
+                verifier.report(
+                    key,
+                    "the key is malformed, or the topic number is too large",
+                    describe::IMPACT_REPLICA_HALTS,
+                );
                 return Ok(());
             };
             if number != expected {
                 verifier.report(
                     key,
                     format!("the topic numbers have a gap: topic number {expected} is missing"),
-                    describe::REPLICA_HALTS,
+                    describe::IMPACT_REPLICA_HALTS,
                 );
             }
             // The gap was reported. Later topics are still checked under their own numbers, so `None` stands for a
             // missing or unreadable topic.
-            verifier.topics.resize_with((number as usize).max(verifier.topics.len()), || None);
+            verifier.topics_by_number.resize_with((number as usize).max(verifier.topics_by_number.len()), || None);
             match Topic::decode(TopicId(number), value) {
-                Ok(topic) => verifier.topics.push(Some(topic)),
+                Ok(topic) => verifier.topics_by_number.push(Some(topic)),
                 Err(error) => {
-                    verifier.topics.push(None);
+                    verifier.topics_by_number.push(None);
                     verifier.report_unreadable(key, error);
                 }
             }
             Ok(())
         })?;
-        self.summary.topics = self.topics.iter().flatten().count() as u64;
+        self.summary.topics = self.topics_by_number.iter().flatten().count() as u64;
         self.check_topic_names()
     }
 
@@ -72,27 +76,29 @@ impl Verifier<'_> {
     pub(super) fn check_deleted_topics(&mut self) -> Result<(), StoreError> {
         let mut highest_version = 0;
         self.for_each_row(keys::DELETED_TOPIC_VERSION, |verifier, key, value| {
-            match decode_deleted_version(value) {
+            match decode_highest_deleted_topic_version(value) {
                 Ok(version) if key == keys::highest_deleted_topic_version() => highest_version = version,
-                Ok(_) => verifier.report(key, "has a key longer than one byte", describe::ROW_UNREACHABLE),
+                Ok(_) => verifier.report(key, "has a key longer than one byte", describe::IMPACT_ROW_UNREACHABLE),
                 Err(error) => verifier.report_unreadable(key, error),
             }
             Ok(())
         })?;
-        for topic in self.topics.clone().into_iter().flatten().filter(|topic| topic.deleted) {
+        for topic in self.topics_by_number.clone().into_iter().flatten().filter(|topic| topic.deleted) {
             let key = keys::topic(topic.id);
             let unfinished = crate::read::unfinished_count(self.store, topic.id)?;
             if unfinished > 0 {
                 self.report(
                     &key,
                     format!("is deleted, but {unfinished} triggers have not ended"),
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
-            if topic.version > highest_version {
-                let message =
-                    format!("is deleted with version {}, above the stored highest, {highest_version}", topic.version);
-                self.report(&key, message, describe::REPLICA_DIVERGES);
+            if topic.settings_version > highest_version {
+                let message = format!(
+                    "is deleted with version {}, above the stored highest, {highest_version}",
+                    topic.settings_version
+                );
+                self.report(&key, message, describe::IMPACT_REPLICA_DIVERGES);
             }
         }
         Ok(())
@@ -101,18 +107,18 @@ impl Verifier<'_> {
     fn check_topic_names(&mut self) -> Result<(), StoreError> {
         let mut valid_names = 0;
         self.for_each_row(keys::TOPIC_NAME, |verifier, key, value| {
-            match decode_topic_number(value) {
+            match decode_topic_id(value) {
                 Ok(number) => {
-                    let topic = verifier.topics.get(number.0 as usize).and_then(Option::as_ref);
+                    let topic = verifier.topics_by_number.get(number.0 as usize).and_then(Option::as_ref);
                     let has_this_name =
-                        topic.is_some_and(|topic| keys::topic_name(&topic.namespace, &topic.name) == key);
+                        topic.is_some_and(|topic| keys::topic_number_by_name(&topic.namespace, &topic.name) == key);
                     if has_this_name {
                         valid_names += 1;
                     } else {
                         verifier.report(
                             key,
                             format!("refers to topic number {}, which is missing or has another name", number.0),
-                            describe::REPLICA_DIVERGES,
+                            describe::IMPACT_REPLICA_DIVERGES,
                         );
                     }
                 }
@@ -123,13 +129,13 @@ impl Verifier<'_> {
         if valid_names == self.summary.topics {
             return Ok(());
         }
-        for topic in self.topics.clone().into_iter().flatten() {
-            let key = keys::topic_name(&topic.namespace, &topic.name);
+        for topic in self.topics_by_number.clone().into_iter().flatten() {
+            let key = keys::topic_number_by_name(&topic.namespace, &topic.name);
             if self.store.get(&key)?.is_none() {
                 self.report(
                     &key,
                     format!("is missing, although topic number {} has this name", topic.id.0),
-                    describe::REPLICA_DIVERGES,
+                    describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
         }
@@ -137,25 +143,25 @@ impl Verifier<'_> {
     }
 
     pub(super) fn check_lanes(&mut self) -> Result<(), StoreError> {
-        self.for_each_row(keys::LANE, |verifier, key, value| {
+        self.for_each_row(keys::LANE_MARKS, |verifier, key, value| {
             // The key is one byte for the table and four for the lane.
-            let Some(lane) = verifier.known_lane_of(key).filter(|_| key.len() == 5) else { return Ok(()) };
+            let Some(lane) = verifier.known_lane_or_report(key).filter(|_| key.len() == 5) else { return Ok(()) };
             match LaneMarks::decode(value) {
                 Ok(marks) if marks.encode() == value => {
-                    if let Some(Some(topic)) = verifier.topics.get_mut(lane.topic().0 as usize) {
+                    if let Some(Some(topic)) = verifier.topics_by_number.get_mut(lane.topic().0 as usize) {
                         topic.lane_marks[lane.class() as usize] = marks;
                     }
                 }
                 Ok(_) => verifier.report(
                     key,
                     format!("the value has an invalid length of {} bytes", value.len()),
-                    describe::REPLICA_HALTS,
+                    describe::IMPACT_REPLICA_HALTS,
                 ),
                 Err(error) => verifier.report_unreadable(key, error),
             }
             Ok(())
         })?;
-        for topic in self.topics.clone().into_iter().flatten() {
+        for topic in self.topics_by_number.clone().into_iter().flatten() {
             for class in Class::ALL {
                 self.check_lane_marks(&topic, class);
             }
@@ -168,28 +174,28 @@ impl Verifier<'_> {
         let lane = LaneId::new(topic.id, class);
         let key = keys::lane(lane);
         // Every trigger before the `forgotten` mark is past its retention.
-        let LaneMarks { floor, forgotten, released } = topic.lane_marks[class as usize];
-        let watermark = Position::end_of(self.watermark());
+        let LaneMarks { floor, retention_floor: forgotten, released } = topic.lane_marks[class as usize];
+        let watermark = Position::last_possible_at(self.watermark());
         if floor > watermark {
             let message =
                 format!("the floor at {} is after the watermark of {}", describe::position(floor), watermark.due);
-            self.report(&key, message, describe::TRIGGER_LOST);
+            self.report(&key, message, describe::IMPACT_TRIGGER_LOST);
         }
         if forgotten > floor {
             let forgotten = describe::position(forgotten);
             let floor = describe::position(floor);
             let message = format!("the forgotten mark at {forgotten} is beyond the floor at {floor}");
-            self.report(&key, message, describe::TRIGGER_LOST);
+            self.report(&key, message, describe::IMPACT_TRIGGER_LOST);
         }
         if !class.is_deliverable() && floor > Position::MIN {
-            self.report(&key, "a dead or blocked lane must not have a floor", describe::TRIGGER_LOST);
+            self.report(&key, "a dead or blocked lane must not have a floor", describe::IMPACT_TRIGGER_LOST);
         }
         if class >= Class::Retry && forgotten > Position::MIN {
-            self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::REPLICA_DIVERGES);
+            self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::IMPACT_REPLICA_DIVERGES);
         }
         if released.is_some_and(|released| released > watermark) {
             let message = format!("the released mark is after the watermark of {}", watermark.due);
-            self.report(&key, message, describe::REPLICA_DIVERGES);
+            self.report(&key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
 
         let is_paused_or_rate_limited = class.is_deliverable() && topic.is_paused_or_rate_limited();
@@ -199,13 +205,13 @@ impl Verifier<'_> {
             crate::read::unfinished_and_completed_counts(self.store, lane).is_ok_and(|(unfinished, _)| unfinished == 0)
         };
         if is_paused_or_rate_limited != released.is_some()
-            && !(is_paused_or_rate_limited && class.needs_level_0_4() && is_unused())
+            && !(is_paused_or_rate_limited && class.needs_feature_level_4() && is_unused())
         {
             let message = match is_paused_or_rate_limited {
                 true => "the released mark is missing, although the topic is paused or rate-limited",
                 false => "the released mark is set, although the lane is neither paused nor rate-limited",
             };
-            self.report(&key, message, describe::REPLICA_DIVERGES);
+            self.report(&key, message, describe::IMPACT_REPLICA_DIVERGES);
         }
     }
 }

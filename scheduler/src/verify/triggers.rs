@@ -37,9 +37,11 @@ impl RunCache {
             let (from, to) = keys::run_range(lane, position);
             store.scan(&from, &to, &mut |_, value| {
                 // The scan of runs reports unreadable runs.
-                if let Ok(Run { visible_until, groups, .. }) = Run::decode(value) {
+                if let Ok(Run { visible_until, groups_by_firing_entry: groups, .. }) = Run::decode(value) {
                     // A run has one group for each log entry that fired some of its triggers.
-                    for (place, id) in groups.into_iter().flat_map(|group| group.places.into_iter().zip(group.ids)) {
+                    for (place, id) in
+                        groups.into_iter().flat_map(|group| group.places_in_entry.into_iter().zip(group.ids))
+                    {
                         self.items.insert(place, (visible_until, id));
                     }
                 }
@@ -66,12 +68,12 @@ impl Verifier<'_> {
         let mut minute = MinuteTally::default();
         self.for_each_row(keys::TRIGGER, |verifier, key, value| {
             verifier.summary.triggers += 1;
-            let Some(lane) = verifier.known_lane_of(key) else { return Ok(()) };
+            let Some(lane) = verifier.known_lane_or_report(key) else { return Ok(()) };
             let Some(position) = keys::position_of(key) else {
-                return verifier.skip_malformed_key(key);
+                return verifier.report_malformed_key_and_continue(key);
             };
-            verifier.lane_tally(lane).trigger_rows += 1;
-            let lane_and_start = (lane, keys::minute_of(position.due));
+            verifier.lane_tally_mut(lane).trigger_rows += 1;
+            let lane_and_start = (lane, keys::start_of_minute(position.due));
             if minute.lane_and_start != Some(lane_and_start) {
                 verifier.check_minute_counter(&std::mem::take(&mut minute))?;
                 minute.lane_and_start = Some(lane_and_start);
@@ -96,13 +98,13 @@ impl Verifier<'_> {
             self.report(
                 key,
                 format!("was created after the last applied entry, {}", self.meta.applied_index),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
         let marks = self.lane_marks(lane);
         if position < marks.floor {
             let message = format!("lies before the floor of its lane at {}", describe::position(marks.floor));
-            self.report(key, message, describe::TRIGGER_LOST);
+            self.report(key, message, describe::IMPACT_TRIGGER_LOST);
         }
         let Some((id, trigger)) = self.ok_or_report(key, decode_trigger(&bytes::Bytes::copy_from_slice(value))) else {
             return Ok(());
@@ -116,23 +118,23 @@ impl Verifier<'_> {
             self.report(
                 key,
                 format!("has the id {id:?}, but its run has the id {run_id:?}"),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
-        self.lane_tally(lane).completed += u64::from(run.is_some());
+        self.lane_tally_mut(lane).rows_completed_in_runs += u64::from(run.is_some());
         if run.is_none() {
             self.count_in_campaign(key, lane, &trigger);
         }
         match &trigger.links {
             Some(links) if run.is_none() => self.check_links(key, lane, &id, links)?,
             None if lane.class() == Class::Blocked => {
-                self.report(key, "is blocked without links", describe::REPLICA_HALTS)
+                self.report(key, "is blocked without links", describe::IMPACT_REPLICA_HALTS)
             }
             _ => {}
         }
         // The id of a completed trigger may have been reused after its retention, or restarted.
         let must_match = match run {
-            Some((until, _)) => until > self.watermark() && !self.is_restarted(lane, position)?,
+            Some((until, _)) => until > self.watermark() && !self.was_id_scheduled_again(lane, position)?,
             None => true,
         };
         self.check_id_row(key, lane, position, &id, must_match)
@@ -141,22 +143,24 @@ impl Verifier<'_> {
     /// Checks that a row's attempt history matches the class of its lane.
     fn check_attempt_history(&mut self, key: &[u8], lane: LaneId, trigger: &Trigger) {
         let watermark = self.meta.watermark_ms;
-        match (&trigger.progress, lane.class().is_first_attempt() || lane.class() == Class::Blocked) {
+        match (&trigger.attempt_history, lane.class().is_first_attempt() || lane.class() == Class::Blocked) {
             (None, true) => {}
-            (None, false) => {
-                self.report(key, "is in a retry or dead lane, but has no failed attempt", describe::REPLICA_HALTS)
-            }
+            (None, false) => self.report(
+                key,
+                "is in a retry or dead lane, but has no failed attempt",
+                describe::IMPACT_REPLICA_HALTS,
+            ),
             (Some(_), true) => self.report(
                 key,
                 "is in a first-attempt or blocked lane, but has a failed attempt",
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             ),
             (Some(progress), false) => {
                 if Class::from_priority(progress.first_attempt_class_number).is_none() {
                     self.report(
                         key,
                         format!("has the invalid original class {}", progress.first_attempt_class_number),
-                        describe::REPLICA_HALTS,
+                        describe::IMPACT_REPLICA_HALTS,
                     );
                 }
                 if progress.fired_time > watermark
@@ -166,7 +170,7 @@ impl Verifier<'_> {
                     self.report(
                         key,
                         "has a failed attempt that is newer than the last applied entry",
-                        describe::REPLICA_DIVERGES,
+                        describe::IMPACT_REPLICA_DIVERGES,
                     );
                 }
             }
@@ -175,7 +179,7 @@ impl Verifier<'_> {
             self.report(
                 key,
                 format!("was created at {} ms, after the watermark", trigger.created_ms),
-                describe::REPLICA_DIVERGES,
+                describe::IMPACT_REPLICA_DIVERGES,
             );
         }
     }
@@ -201,18 +205,18 @@ impl Verifier<'_> {
             // The scan of ids reports unreadable id rows.
             Some(Err(_)) => return Ok(()),
             Some(Ok(location)) if location == (stage, lane, position) => {
-                self.referenced_by_ids.trigger_rows += 1;
+                self.found_id_target_counts.trigger_rows += 1;
                 return Ok(());
             }
             _ if !must_match => return Ok(()),
             Some(Ok((stage, id_lane, id_position))) => format!(
                 "has the id {id:?}, but the row of that id has the stage {stage:?} in {}, {}",
-                describe::lane(id_lane, &self.topics),
+                describe::lane(id_lane, &self.topics_by_number),
                 describe::position(id_position)
             ),
             None => format!("has the id {id:?}, but the row of that id is missing"),
         };
-        self.report(key, message, describe::TRIGGER_ORPHANED);
+        self.report(key, message, describe::IMPACT_TRIGGER_ORPHANED);
         Ok(())
     }
 
@@ -222,21 +226,21 @@ impl Verifier<'_> {
         let Some((lane, start)) = minute.lane_and_start.filter(|(lane, _)| has_minute_counters(*lane)) else {
             return Ok(());
         };
-        let current_minute = keys::minute_of(self.watermark());
+        let current_minute = keys::start_of_minute(self.watermark());
         if start < current_minute {
             return Ok(());
         }
-        let key = keys::minute_counter(start, lane);
+        let key = keys::due_in_minute_counter(start, lane);
         let count = read_counter(self.store, &key)?;
         if start > current_minute && count != minute.rows {
             self.report(
                 &key,
                 format!("is {count}, but {} triggers are due in that minute", minute.rows),
-                describe::COUNTS_WRONG,
+                describe::IMPACT_COUNTS_WRONG,
             );
         } else if start == current_minute && count < minute.future_rows {
             let message = format!("is {count}, but {} triggers are still pending in that minute", minute.future_rows);
-            self.report(&key, message, describe::COUNTS_WRONG);
+            self.report(&key, message, describe::IMPACT_COUNTS_WRONG);
         }
         Ok(())
     }

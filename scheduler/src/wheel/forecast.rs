@@ -14,7 +14,7 @@ use super::{Level, Wheel};
 
 /// The cells of a forecast. They are adjacent and equally wide, and start at a multiple of their width since the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Grid {
+pub struct ForecastGrid {
     start_ms: u64,
     cell_width_ms: u64,
     cell_count: u64,
@@ -34,7 +34,7 @@ pub enum Error {
 /// One partition's contribution to a forecast.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionForecast {
-    grid: Grid,
+    grid: ForecastGrid,
     /// `None` means all topics.
     topic: Option<TopicId>,
     /// The wheel's time when the part was taken.
@@ -58,7 +58,7 @@ pub struct Gap {
 /// The forecast over all partitions.
 #[derive(Clone, Debug)]
 pub struct Forecast {
-    grid: Grid,
+    grid: ForecastGrid,
     as_of: Option<Timestamp>,
     /// By cell number.
     cells: BTreeMap<u64, BTreeMap<String, u64>>,
@@ -76,7 +76,7 @@ pub struct Cell {
     pub topics: Vec<(String, u64)>,
 }
 
-impl Grid {
+impl ForecastGrid {
     pub const CELLS_MAX: u64 = 1_440;
 
     /// Creates cells of width `step` that cover at least `span`. The first cell contains `from`.
@@ -84,7 +84,7 @@ impl Grid {
     /// `step` must be whole seconds below a minute, whole minutes below an hour, and otherwise whole hours. `span` must
     /// be above zero and at most 1,440 cells. It is also limited to an hour for steps below a minute, and to a day for
     /// steps below an hour.
-    pub fn new(from: Timestamp, step: Delay, span: Delay) -> Result<Grid, Error> {
+    pub fn new(from: Timestamp, step: Delay, span: Delay) -> Result<ForecastGrid, Error> {
         let [second, minute, hour] =
             [Level::Second, Level::Minute, Level::Hour].map(|level| level.slot_width().as_millis());
         let width = step.as_millis();
@@ -101,7 +101,7 @@ impl Grid {
             return Err(Error::Span { span, step, span_max });
         }
         let start = from.as_millis() / width * width;
-        Ok(Grid { start_ms: start, cell_width_ms: width, cell_count: span.as_millis().div_ceil(width) })
+        Ok(ForecastGrid { start_ms: start, cell_width_ms: width, cell_count: span.as_millis().div_ceil(width) })
     }
 
     /// Returns the first millisecond of the first cell.
@@ -128,9 +128,13 @@ impl Grid {
 impl Wheel {
     /// Counts the triggers due before `until` in the lanes that `is_selected` accepts, by topic. A slot that begins
     /// before `until` counts in full.
-    pub fn count_by_topic(&self, until: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> BTreeMap<TopicId, u64> {
+    pub fn count_due_before_by_topic(
+        &self,
+        until: Timestamp,
+        is_selected: impl Fn(LaneId) -> bool,
+    ) -> BTreeMap<TopicId, u64> {
         let mut counts = BTreeMap::new();
-        self.for_each_count(until, |_, lane, count| {
+        self.for_each_slot_count(until, |_, lane, count| {
             if is_selected(lane) {
                 *counts.entry(lane.topic()).or_insert(0) += count;
             }
@@ -146,7 +150,7 @@ impl Wheel {
         is_selected: impl Fn(LaneId) -> bool,
     ) -> BTreeMap<TopicId, Vec<(u64, u64, u64)>> {
         let mut counts = BTreeMap::new();
-        self.for_each_count(until, |range, lane, count| {
+        self.for_each_slot_count(until, |range, lane, count| {
             if is_selected(lane) {
                 *counts.entry((lane.topic(), range.from.as_millis(), range.to.as_millis() - 1)).or_insert(0) += count;
             }
@@ -162,7 +166,7 @@ impl Wheel {
     ///
     /// Triggers due before the first cell are not counted. A grid that starts at the oldest watermark of all partitions
     /// omits none. The cost is proportional to the slots in use up to the end of the grid.
-    pub fn forecast(&self, grid: Grid, topic: Option<TopicId>) -> PartitionForecast {
+    pub fn forecast(&self, grid: ForecastGrid, topic: Option<TopicId>) -> PartitionForecast {
         let mut part = PartitionForecast {
             grid,
             topic,
@@ -180,7 +184,7 @@ impl Wheel {
         // within it.
         let hour = Level::Hour.slot_width().as_millis();
         let to = Timestamp::from_millis(grid.end().as_millis().div_ceil(hour).saturating_mul(hour));
-        self.for_each_count(to, |range, lane, count| {
+        self.for_each_slot_count(to, |range, lane, count| {
             if range.from >= grid.end() || !part.includes(lane) {
                 return;
             }
@@ -214,7 +218,7 @@ impl Wheel {
     pub fn count_by_hour(&self, now: Timestamp, is_selected: impl Fn(LaneId) -> bool) -> [u64; 24] {
         let hour = Level::Hour.slot_width().as_millis();
         let mut counts = [0i64; 24];
-        self.for_each_count(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
+        self.for_each_slot_count(now.after(Delay::from_millis(24 * hour)), |range, lane, count| {
             let hours_ahead = range.from.since(now).as_millis() / hour;
             if is_selected(lane)
                 && let Some(sum) = counts.get_mut(hours_ahead as usize)
@@ -269,7 +273,7 @@ impl PartitionForecast {
 }
 
 impl Forecast {
-    pub fn new(grid: Grid) -> Self {
+    pub fn new(grid: ForecastGrid) -> Self {
         Forecast { grid, as_of: None, cells: BTreeMap::new(), after_last_cell: 0 }
     }
 
@@ -322,7 +326,7 @@ mod tests {
 
     #[test]
     fn steps_and_spans_are_whole_units_within_reach() {
-        let new = |step_ms, span_ms| Grid::new(at(0), Delay::from_millis(step_ms), Delay::from_millis(span_ms));
+        let new = |step_ms, span_ms| ForecastGrid::new(at(0), Delay::from_millis(step_ms), Delay::from_millis(span_ms));
         for (step, span) in [
             (1_000, 1_440_000),
             (30_000, 3_600_000),
@@ -379,7 +383,7 @@ mod tests {
         second.load_minute(sms, at(0), 2);
         second.load_minute(sms, at(86_400_000 * 3), 5);
 
-        let grid = Grid::new(at(7), Delay::from_secs(1), Delay::from_secs(120)).unwrap();
+        let grid = ForecastGrid::new(at(7), Delay::from_secs(1), Delay::from_secs(120)).unwrap();
         let mut forecast = Forecast::new(grid);
         let part = first.forecast(grid, None);
         assert_eq!(part.gaps(), []);
@@ -397,7 +401,7 @@ mod tests {
         ];
         assert_eq!(seen, expected);
         assert_eq!((forecast.count_after_last_cell(), forecast.as_of()), (5, Some(at(0))));
-        let mut without = Forecast::new(Grid::new(at(0), Delay::from_secs(1), Delay::from_secs(30)).unwrap());
+        let mut without = Forecast::new(ForecastGrid::new(at(0), Delay::from_secs(1), Delay::from_secs(30)).unwrap());
         let mut part = first.forecast(without.grid, None);
         part.remove_topic(TopicId(0));
         part.remove_topic(TopicId(1));

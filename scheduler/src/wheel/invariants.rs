@@ -9,21 +9,21 @@ impl Wheel {
     /// A level's *window* is the span of time that it covers. A *split* distributes the counts of a coarse slot over
     /// finer slots.
     pub fn check_invariants(&self) {
-        let mut lane_totals = vec![0; self.pending.lanes.len()];
+        let mut lane_totals = vec![0; self.pending_totals.lanes.len()];
         for level in Level::ALL {
             let window_end = self.window_ends[level as usize];
             let mut from = 0;
             while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
                 let range = level.slot_range(number);
-                assert!(range.to > self.earliest_due(), "{range:?} has passed at {}", self.now);
+                assert!(range.to > self.earliest_possible_due(), "{range:?} has passed at {}", self.now);
                 assert!(range.from.as_millis() < window_end, "{range:?} is beyond its window at {}", self.now);
                 assert!(!slot.is_empty(), "{range:?} is empty, but marked as in use");
                 slot.iter().for_each(|(lane, count)| lane_totals[lane.number() as usize] += count);
                 from = number + 1;
             }
         }
-        assert_eq!(self.pending.lanes, lane_totals, "pending triggers by lane");
-        assert_eq!(self.pending.total, lane_totals.iter().sum::<i64>(), "pending triggers");
+        assert_eq!(self.pending_totals.lanes, lane_totals, "pending triggers by lane");
+        assert_eq!(self.pending_totals.total, lane_totals.iter().sum::<i64>(), "pending triggers");
         for split in self.active_splits.iter().map(|active| active.split) {
             let slot = self.levels[split.level as usize].get(split.level.slot_number_at(split.from));
             assert!(slot.is_some(), "{split:?} is being split, but has no slot");

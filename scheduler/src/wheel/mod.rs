@@ -67,7 +67,7 @@ pub struct Wheel {
     /// The exclusive end of each level's window.
     window_ends: [u64; 4],
     active_splits: Vec<ActiveSplit>,
-    pending: PendingTotals,
+    pending_totals: PendingTotals,
     /// True until the first insert, remove, advance or split.
     is_loading: bool,
 }
@@ -145,7 +145,7 @@ impl Wheel {
             levels: [LevelSlots::ring(), LevelSlots::ring(), LevelSlots::ring(), LevelSlots::sparse()],
             window_ends: [0; 4],
             active_splits: Vec::new(),
-            pending: PendingTotals::default(),
+            pending_totals: PendingTotals::default(),
             is_loading: true,
         };
         wheel.move_windows();
@@ -160,7 +160,7 @@ impl Wheel {
     pub fn load_minute(&mut self, lane: LaneId, minute: Timestamp, count: i64) {
         assert!(self.is_loading, "minute counts are loaded into a fresh wheel, and this one has been used");
         assert!(minute.as_millis().is_multiple_of(Level::Minute.slot_width_ms()), "{minute} is not a whole minute");
-        if Level::Minute.slot_range_at(minute).to <= self.earliest_due() {
+        if Level::Minute.slot_range_at(minute).to <= self.earliest_possible_due() {
             return;
         }
         let level =
@@ -177,7 +177,7 @@ impl Wheel {
     ///
     /// Panics if `due` is not after [`Wheel::now`], because such a trigger has already fired.
     pub fn insert(&mut self, lane: LaneId, due: Timestamp) {
-        self.change(lane, due, 1);
+        self.change_count(lane, due, 1);
     }
 
     /// Stops counting a trigger that was cancelled or rescheduled.
@@ -187,7 +187,7 @@ impl Wheel {
     ///
     /// Panics if `due` is not after [`Wheel::now`].
     pub fn remove(&mut self, lane: LaneId, due: Timestamp) {
-        self.change(lane, due, -1);
+        self.change_count(lane, due, -1);
     }
 
     /// Drops everything due at `now` or earlier, advances the windows, and returns the number of pending splits.
@@ -200,7 +200,7 @@ impl Wheel {
         if now > self.now {
             self.now = now;
             self.move_windows();
-            let earliest = self.earliest_due();
+            let earliest = self.earliest_possible_due();
             self.active_splits.retain(|active| active.split.to > earliest);
         }
         self.slots_to_split().count()
@@ -212,7 +212,7 @@ impl Wheel {
         let mut splits = Vec::new();
         for level in [Level::Hour, Level::Minute, Level::Second] {
             let end = self.finer_window_end(level);
-            let mut from = level.slot_number_at(self.earliest_due());
+            let mut from = level.slot_number_at(self.earliest_possible_due());
             while let Some((number, _)) = self.levels[level as usize].next_in_use(from) {
                 let split = level.slot_range(number);
                 if split.from.as_millis() >= end {
@@ -261,7 +261,7 @@ impl Wheel {
         };
         let expected_counts = self.active_splits.swap_remove(index).expected_counts;
         let coarse_slot = self.levels[split.level as usize].take(split.level.slot_number_at(split.from));
-        self.pending.subtract(&coarse_slot);
+        self.pending_totals.subtract(&coarse_slot);
 
         let finer = split.level.finer();
         let mut differences = SlotCounts::default();
@@ -272,13 +272,15 @@ impl Wheel {
             assert!(from <= at && at < to, "a trigger at {at} in the split of {from} to {to}");
             differences.add(lane, count);
             // A finer slot that has begun is kept whole. Unless it is a millisecond, it will be split too.
-            if finer.slot_range_at(at).to > self.earliest_due() && !injected_bugs::is_enabled(Bug::WheelDropsSplits) {
+            if finer.slot_range_at(at).to > self.earliest_possible_due()
+                && !injected_bugs::is_enabled(Bug::WheelDropsSplits)
+            {
                 future_counts.add(lane, count);
                 self.levels[finer as usize].add(finer.slot_number_at(at), lane, count);
             }
         }
         for (lane, count) in future_counts.iter() {
-            self.pending.add(lane, count);
+            self.pending_totals.add(lane, count);
         }
         for (lane, count) in expected_counts.iter().flatten() {
             differences.add(*lane, -count);
@@ -295,7 +297,7 @@ impl Wheel {
     /// The counts include triggers of paused lanes. Panics if `after` is before the wheel's current time.
     pub fn next_due(&self, after: Timestamp) -> Option<NextDue> {
         assert!(after >= self.now, "the wheel is at {} and forgot what was due after {after}", self.now);
-        let earliest = after.next();
+        let earliest = after.next_millisecond();
         // Finest first, with `<=`, so that a coarse slot wins a tie. It may contain more triggers of the same
         // millisecond.
         let mut next: Option<(Timestamp, Level, &SlotCounts)> = None;
@@ -323,25 +325,25 @@ impl Wheel {
     /// If the wheel's time entered a slot before it was split, the number includes that slot's fired triggers until the
     /// split. This happens after loading, after a jump of more than two seconds, or if splits finish late.
     pub fn pending(&self) -> u64 {
-        self.pending.total.max(0) as u64
+        self.pending_totals.total.max(0) as u64
     }
 
     /// Returns [`Wheel::pending`] for one lane.
     pub fn pending_in_lane(&self, lane: LaneId) -> u64 {
-        self.pending.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
+        self.pending_totals.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
     }
 
     /// Returns [`Wheel::pending`] for every lane with pending triggers.
     pub fn pending_by_lane(&self) -> LaneCounts {
-        let numbered = (0..).zip(&self.pending.lanes);
+        let numbered = (0..).zip(&self.pending_totals.lanes);
         LaneCounts::from_counts(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))
     }
 
     /// Visits every count of the slots that begin before `to`, with the slot's range. During a split, the coarse slot
     /// and the finer slots within it are all visited with the split's range, because only their sum is meaningful.
-    pub(crate) fn for_each_count(&self, to: Timestamp, mut visit: impl FnMut(SlotRange, LaneId, i64)) {
+    pub(crate) fn for_each_slot_count(&self, to: Timestamp, mut visit: impl FnMut(SlotRange, LaneId, i64)) {
         for level in Level::ALL {
-            let mut from = level.slot_number_at(self.earliest_due());
+            let mut from = level.slot_number_at(self.earliest_possible_due());
             while let Some((number, slot)) = self.levels[level as usize].next_in_use(from) {
                 let range = level.slot_range(number);
                 if range.from >= to {
@@ -356,7 +358,7 @@ impl Wheel {
         }
     }
 
-    fn change(&mut self, lane: LaneId, due: Timestamp, delta: i64) {
+    fn change_count(&mut self, lane: LaneId, due: Timestamp, delta: i64) {
         assert!(due > self.now, "a trigger due at {due} has fired: the wheel is at {}", self.now);
         self.is_loading = false;
         self.add_count(self.level_of(due), due, lane, delta);
@@ -382,7 +384,7 @@ impl Wheel {
 
     fn add_count(&mut self, level: Level, due: Timestamp, lane: LaneId, delta: i64) {
         self.levels[level as usize].add(level.slot_number_at(due), lane, delta);
-        self.pending.add(lane, delta);
+        self.pending_totals.add(lane, delta);
     }
 
     /// Returns whether this slot, or a coarser one that contains it, is being split.
@@ -391,8 +393,8 @@ impl Wheel {
     }
 
     /// Returns the earliest time at which a counted trigger can be due.
-    fn earliest_due(&self) -> Timestamp {
-        self.now.next()
+    fn earliest_possible_due(&self) -> Timestamp {
+        self.now.next_millisecond()
     }
 
     /// Returns the exclusive end of the next finer level's window.
@@ -402,9 +404,9 @@ impl Wheel {
 
     /// Drops past slots, and extends each window to its minimum reach from `now`.
     fn move_windows(&mut self) {
-        let earliest = self.earliest_due();
+        let earliest = self.earliest_possible_due();
         for level in Level::ALL {
-            let pending = &mut self.pending;
+            let pending = &mut self.pending_totals;
             self.levels[level as usize].drop_before(level.slot_number_at(earliest), |slot| pending.subtract(slot));
         }
         let end = |level: Level, ahead: u64| {

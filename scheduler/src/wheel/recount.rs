@@ -13,18 +13,18 @@ use super::SlotRange;
 /// correct, but uses more memory.
 #[derive(Clone, Debug)]
 pub struct Recount {
-    split: SlotRange,
+    slot_being_split: SlotRange,
     counts: Vec<(LaneId, Timestamp, i64)>,
 }
 
 impl Recount {
-    pub fn new(split: SlotRange) -> Self {
-        Recount { split, counts: Vec::new() }
+    pub fn new(slot_being_split: SlotRange) -> Self {
+        Recount { slot_being_split, counts: Vec::new() }
     }
 
     /// Adds triggers of one lane: one row and its due time, or a stored minute count and the start of its minute.
     pub fn add(&mut self, lane: LaneId, due: Timestamp, count: i64) {
-        let finer = self.split.level.finer();
+        let finer = self.slot_being_split.level.finer();
         match self.counts.last_mut() {
             Some((last_lane, last_due, sum))
                 if *last_lane == lane && finer.slot_number_at(*last_due) == finer.slot_number_at(due) =>

@@ -112,13 +112,13 @@ impl LevelSlots {
         }
     }
 
-    /// Empties every slot below `first_kept`, calling `on_drop` for each that was in use. Slots below `first_kept` must
-    /// not be accessed afterwards.
-    pub(super) fn drop_before(&mut self, first_kept: u64, mut on_drop: impl FnMut(&SlotCounts)) {
+    /// Empties every slot below `first_kept`, calling `on_dropped_slot` for each that was in use. Slots below
+    /// `first_kept` must not be accessed afterwards.
+    pub(super) fn drop_before(&mut self, first_kept: u64, mut on_dropped_slot: impl FnMut(&SlotCounts)) {
         while let Some((slot, _)) = self.next_in_use(0)
             && slot < first_kept
         {
-            on_drop(&self.take(slot));
+            on_dropped_slot(&self.take(slot));
         }
         if let Pages::Ring(ring) = &mut self.0 {
             ring.base = first_kept / SLOTS_PER_PAGE;

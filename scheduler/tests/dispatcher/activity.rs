@@ -39,7 +39,7 @@ fn outcomes_count_once_and_only_failures_have_errors() {
     let [minute] = &minutes(&mut w)[..] else { panic!("one minute") };
     assert_eq!((minute.completed, minute.failed, minute.timed_attempts, minute.saturated_attempts), (2, 2, 4, 0));
     assert_eq!(
-        (minute.run_ms, minute.first_dispatch_ms, minute.last_outcome_ms, minute.busy_second_bits),
+        (minute.total_run_ms, minute.first_dispatch_ms, minute.last_outcome_ms, minute.busy_second_bits),
         (10_000, 3_000, 5_500, 0b111_000)
     );
     let [error] = &minute.errors[..] else { panic!("one group: {minute:?}") };
@@ -61,7 +61,7 @@ fn attempts_are_saturated_only_while_work_waits_for_the_executors() {
         w.complete(a, &jobs);
     }
     let minute = minutes(&mut w).remove(0);
-    assert_eq!((minute.timed_attempts, minute.saturated_attempts, minute.handlers), (6, 4, 1));
+    assert_eq!((minute.timed_attempts, minute.saturated_attempts, minute.peak_handler_count), (6, 4, 1));
 }
 
 #[test]

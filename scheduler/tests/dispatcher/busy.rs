@@ -57,7 +57,7 @@ fn a_hot_shard_delays_no_other_shard() {
         others += more.len();
         w.wait(10);
         assert!(others == 200 || hot.len() < 2_000, "{others} of others after {}", hot.len());
-        let ready = w.status().lanes[0].ready;
+        let ready = w.status().lanes[0].ready_rows_in_memory;
         assert!(ready <= 4_096 + 256, "{ready} ready");
     }
     assert!(hot.is_sorted());

@@ -3,7 +3,7 @@
 use super::store::Store;
 use super::world::*;
 use scheduler::command::TopicSettings;
-use scheduler::dispatcher::{Action, Config, Hello, Row, RowLocation, RowSource, ScanProgress, Topic, WaitCause};
+use scheduler::dispatcher::{Action, Config, FiredRow, Hello, RowLocation, RowSource, ScanProgress, Topic, WaitCause};
 use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::store::StoreError;
 use scheduler::time::Delay;
@@ -12,26 +12,32 @@ use scheduler::time::Delay;
 struct WithoutRetries<'a>(&'a Store);
 
 impl RowSource for WithoutRetries<'_> {
-    fn rows(
+    fn read_unended_rows(
         &self,
         lane: LaneId,
         from: Position,
         to: Position,
         rows_max: usize,
         bytes_max: usize,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<FiredRow>,
     ) -> Result<ScanProgress, StoreError> {
         if lane.class() == Class::Retry {
             return Err(StoreError("broken".into()));
         }
-        self.0.rows(lane, from, to, rows_max, bytes_max, rows)
+        self.0.read_unended_rows(lane, from, to, rows_max, bytes_max, rows)
     }
 
-    fn count(&self, _: LaneId, _: Position, _: Position, _: usize) -> Result<Option<(Position, usize)>, StoreError> {
+    fn last_position_and_count(
+        &self,
+        _: LaneId,
+        _: Position,
+        _: Position,
+        _: usize,
+    ) -> Result<Option<(Position, usize)>, StoreError> {
         Ok(None)
     }
 
-    fn locate(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
+    fn locate_fired(&self, _: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
         Ok(vec![None; held.len()])
     }
 }
@@ -370,7 +376,12 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
     while !delivered.is_empty() {
         let status = w.status();
         let lane = &status.lanes[0];
-        assert!(lane.ready <= 4_096 && status.dispatched <= 8_000, "{} ready, {} held", lane.ready, status.dispatched);
+        assert!(
+            lane.ready_rows_in_memory <= 4_096 && status.dispatched_unfinished <= 8_000,
+            "{} ready, {} held",
+            lane.ready_rows_in_memory,
+            status.dispatched_unfinished
+        );
         for &session in &sessions {
             let delivered = of(&delivered, session);
             done += delivered.len();
@@ -384,7 +395,7 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
         w.apply();
         w.poll();
     }
-    assert_eq!((done, w.store.completed.len(), w.status().dispatched), (1_000_000, 1_000_000, 0));
+    assert_eq!((done, w.store.completed.len(), w.status().dispatched_unfinished), (1_000_000, 1_000_000, 0));
     assert!(w.store.reads.get() < 5_000, "{} reads", w.store.reads.get());
     let floor = w.store.marks[&LaneId::new(topic, Class::Normal)].floor;
     assert!(floor.generation.log_index() > 980_000, "the floor follows, now at {floor:?}");
@@ -393,7 +404,8 @@ fn a_burst_of_a_million_stays_bounded_in_memory() {
 /// Fails if `read` does not count bytes.
 #[test]
 fn large_payloads_are_kept_ready_by_bytes() {
-    let mut w = World::new(Config { lookahead_bytes_max: 1 << 20, ready_bytes_max: 2 << 20, ..Config::default() });
+    let mut w =
+        World::new(Config { lookahead_bytes_max: 1 << 20, total_ready_bytes_max: 2 << 20, ..Config::default() });
     let mut total = 0;
     for topic in 0..5 {
         let name = format!("t-{topic}");
@@ -439,7 +451,7 @@ fn a_session_takes_no_more_than_its_bytes() {
 /// Fails if `report_one` does not count merged successes in `undecided`.
 #[test]
 fn nothing_is_delivered_while_too_much_is_undecided() {
-    let mut w = World::new(Config { undecided_max: 50, ..Config::default() });
+    let mut w = World::new(Config { undecided_outcomes_max: 50, ..Config::default() });
     let topic = w.topic("shop", "send");
     for n in 0..200 {
         w.schedule(topic, Class::Normal, 2_000, &n.to_string(), "");

@@ -22,7 +22,7 @@ fn noted(w: &mut World) -> LatenessEvents {
 }
 
 fn seen(late: &LateTrigger) -> (&str, LateCause, &'static str, u64) {
-    (&late.id, late.cause, late.detail, late.late_until.since(late.due).as_millis())
+    (&late.id, late.cause, late.detail, late.lateness_ended_at.since(late.due).as_millis())
 }
 
 /// Fails if `is_late` compares with `>=`, or if a trigger that is on time is recorded.

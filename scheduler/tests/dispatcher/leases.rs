@@ -3,8 +3,8 @@
 use super::store::REFUSED;
 use super::world::*;
 use bytes::Bytes;
-use scheduler::command::{Kind, TopicSettings};
-use scheduler::dispatcher::{Origin, OutcomeVerdict, SessionId, WorkResult};
+use scheduler::command::{CommandKind, TopicSettings};
+use scheduler::dispatcher::{OutcomeSender, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::{Delay, Timestamp, Uptime};
 
@@ -254,7 +254,7 @@ fn a_late_failure_beside_a_newer_attempt_changes_nothing() {
     w.report(a, &second, success());
     w.settle();
     assert_eq!(w.results.pop().unwrap().1.verdict, OutcomeVerdict::AlreadyDecided);
-    assert_eq!(w.status().dispatched, 0);
+    assert_eq!(w.status().dispatched_unfinished, 0);
 }
 
 /// Fails if `merge` proposes while a run of the lane is in flight. Every poll would then create a run.
@@ -280,13 +280,16 @@ fn successes_are_merged_while_a_run_is_undecided() {
     w.apply();
     w.poll();
     assert_eq!(w.proposals.len(), 1);
-    assert!(matches!(&w.proposals[0].1, Kind::CompleteRun(run) if run.due_deltas.len() == 99));
+    assert!(matches!(&w.proposals[0].1, CommandKind::CompleteRun(run) if run.due_deltas.len() == 99));
     w.settle();
     assert_eq!(w.store.completed.len(), 100);
     assert_eq!(w.results.len(), 100);
     for (to, result) in &w.results {
         let receipt = result.receipt.as_ref().unwrap();
-        assert_eq!((*to, &result.verdict, &*receipt.executor), (Origin::Session(a), &OutcomeVerdict::Accepted, "by-1"));
+        assert_eq!(
+            (*to, &result.verdict, &*receipt.executor),
+            (OutcomeSender::Session(a), &OutcomeVerdict::Accepted, "by-1")
+        );
         assert_eq!(receipt.token.unwrap().counter, result.sequence);
     }
 }
@@ -302,7 +305,7 @@ fn a_success_with_a_business_command_is_a_command_of_its_own() {
     let business = Bytes::from_static(b"paid");
     w.report(a, &delivered, WorkResult::success(business.clone()));
     w.poll();
-    assert!(matches!(&w.proposals[0].1, Kind::Complete(complete) if complete.business_command == business));
+    assert!(matches!(&w.proposals[0].1, CommandKind::Complete(complete) if complete.business_command == business));
 }
 
 /// Fails if `decided` does not check which attempt a reply is for. The undecided second attempt would be dispatched
@@ -385,7 +388,7 @@ fn a_stream_replaces_an_older_one_of_the_same_executor() {
     let mut hello = w.hello("a", "shop", &["send"], 3);
     hello.held_leases = working.iter().map(held).collect();
     let welcome = w.open_with(hello);
-    assert_eq!((welcome.replaced, welcome.adopted.len()), (Some(old), 2));
+    assert_eq!((welcome.replaced_session, welcome.adopted.len()), (Some(old), 2));
     assert_eq!(ids(&w.settle()), ["2"]);
     w.complete(welcome.session, &working);
     w.settle();
@@ -412,10 +415,10 @@ fn polls_dispatch_work_that_is_reported_by_calls() {
     w.settle();
     assert!(w.store.rows.values().all(|live| live.attempt == 0), "no attempt is over");
     let outcomes = got.iter().map(|(_, delivery)| outcome(delivery, success())).collect();
-    w.d.report_outcomes(w.now(), Origin::Call(9), &"a".into(), outcomes);
+    w.d.report_outcomes(w.now(), OutcomeSender::Call(9), &"a".into(), outcomes);
     w.settle();
     let to: Vec<_> = w.results.iter().map(|(to, result)| (*to, result.verdict.clone())).collect();
-    assert_eq!(to, vec![(Origin::Call(9), OutcomeVerdict::Accepted); 4]);
+    assert_eq!(to, vec![(OutcomeSender::Call(9), OutcomeVerdict::Accepted); 4]);
 }
 
 /// Reports about unknown triggers, or those of another namespace, change nothing and cause no panic. Fails if
@@ -431,10 +434,10 @@ fn made_up_reports_are_answered_by_the_log() {
     other.lease.id = "y".into();
     let mut tenant = outcome(&delivered[0], success());
     tenant.lease.namespace = "other".into();
-    w.d.report_outcomes(w.now(), Origin::Session(a), &"a".into(), vec![other, tenant]);
+    w.d.report_outcomes(w.now(), OutcomeSender::Session(a), &"a".into(), vec![other, tenant]);
     w.settle();
     assert!(w.results.iter().all(|(_, result)| result.verdict == OutcomeVerdict::NotFound), "{:?}", w.results);
-    assert_eq!((w.results.len(), w.status().dispatched, w.store.completed.len()), (2, 1, 0));
+    assert_eq!((w.results.len(), w.status().dispatched_unfinished, w.store.completed.len()), (2, 1, 0));
     w.d.grant_credit(w.now(), SessionId(99), 5);
     w.d.close_session(SessionId(99));
     w.d.drain_session(SessionId(99));
@@ -494,12 +497,14 @@ fn work_without_a_session_is_counted_as_unattended() {
     poll.is_poll = true;
     let polls = w.open_with(poll).session;
     let polled = of(&w.settle(), polls);
-    let of_now = |w: &World| (w.status().dispatched, w.status().disconnected_work.count, w.status().polled_work.count);
+    let of_now = |w: &World| {
+        (w.status().dispatched_unfinished, w.status().disconnected_work.count, w.status().polled_work.count)
+    };
     assert_eq!((polled.len(), of_now(&w)), (2, (4, 0, 0)));
     w.d.close_session(goes);
     w.d.close_session(polls);
     assert_eq!(of_now(&w), (4, 1, 2));
-    assert_eq!(w.status().disconnected_work.first_expiry, Some(Timestamp::from_millis(32_000)));
+    assert_eq!(w.status().disconnected_work.first_lease_expiry, Some(Timestamp::from_millis(32_000)));
     w.complete(stays, &polled);
     assert_eq!(of_now(&w), (4, 1, 0), "its outcome is known, and not decided yet");
     w.settle();

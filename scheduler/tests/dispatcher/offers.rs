@@ -1,7 +1,7 @@
 //! A last attempt is offered, and begins only with its claim.
 
 use scheduler::command::{RetryPolicy, TopicSettings};
-use scheduler::dispatcher::{Delivery, Hello, Row};
+use scheduler::dispatcher::{Delivery, FiredRow, Hello};
 use scheduler::lane::Class;
 
 use super::world::{World, held, ids, of, world};
@@ -69,7 +69,7 @@ fn work_runs_alone_after_two_crashes_or_after_one_in_its_last_attempt() {
     for (attempt, max_attempts, expired_leases, runs_alone) in
         [(3, 0, 2, true), (4, 0, 1, false), (5, 0, 1, true), (5, 0, 0, false), (2, 2, 1, true), (5, 9, 1, false)]
     {
-        let row = Row { attempt, max_attempts, expired_leases, ..row.clone() };
+        let row = FiredRow { attempt, max_attempts, expired_leases, ..row.clone() };
         assert_eq!(row.runs_alone(&topic), runs_alone, "{row:?}");
     }
 }

@@ -159,8 +159,8 @@ impl Run {
             topic_quantum: 2,
             namespace_quantum: 3,
             run_rows_max: 3,
-            undecided_max: 20,
-            rows_per_removal: 2,
+            undecided_outcomes_max: 20,
+            rows_per_floor_raise: 2,
             stall_timeout: Delay::from_millis(500),
             ..Config::default()
         });
@@ -230,7 +230,7 @@ impl Run {
             bound => bound as usize + self.w.status().undecided_outcomes + self.adopted.len(),
         };
         let lanes = self.w.status().lanes.into_iter().filter(|lane| &*lane.topic == "narrow");
-        let held: usize = lanes.map(|lane| lane.dispatched).sum();
+        let held: usize = lanes.map(|lane| lane.dispatched_unfinished).sum();
         assert!(!narrow || held <= bound, "{held} of narrow");
     }
 
@@ -272,7 +272,7 @@ impl Run {
                 });
                 hello.held_leases = open.working.iter().map(held).collect();
                 let welcome = self.w.open_with(hello);
-                assert!(welcome.replaced.is_none() || welcome.replaced == open.session);
+                assert!(welcome.replaced_session.is_none() || welcome.replaced_session == open.session);
                 open.session = Some(welcome.session);
                 open.working.retain(|delivery| welcome.adopted.contains(&held(delivery)));
                 assert_eq!(open.working.len(), welcome.adopted.len());
@@ -392,7 +392,7 @@ impl Run {
         ended.sort_unstable();
         assert!(ended.iter().eq(&self.scheduled), "each ends once");
         let status = self.w.status();
-        assert_eq!((status.undecided_outcomes, status.dispatched, status.ready_bytes), (0, 0, 0));
+        assert_eq!((status.undecided_outcomes, status.dispatched_unfinished, status.ready_bytes), (0, 0, 0));
         self.w.wait(1);
         self.w.advance(self.w.now.as_millis());
         self.w.d.raise_floors();

@@ -8,7 +8,7 @@ use super::world::{World, of};
 
 fn readiness(w: &mut World) -> Readiness {
     let now = w.now().uptime;
-    w.d.record_waiting_polls(now, &"shop".into(), &["unknown".into(), "send".into()]).0
+    w.d.record_polls_and_get_readiness(now, &"shop".into(), &["unknown".into(), "send".into()]).0
 }
 
 /// Polls for `max` deliveries, as a session that ends at once.
@@ -63,7 +63,7 @@ fn a_poll_visits_only_topics_that_may_have_work() {
     assert!(take(&mut w, 1).is_empty());
     let is_visited = |w: &World, lost_polls: Vec<u64>| {
         let mut hello = Hello { namespace: "shop".into(), topics: vec!["send".into()], lost_polls, ..Hello::default() };
-        w.d.omit_idle_topics(&mut hello);
+        w.d.remove_topics_without_work(&mut hello);
         !hello.topics.is_empty()
     };
     assert!(!is_visited(&w, vec![]));

@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scheduler::command::Kind;
-use scheduler::dispatcher::{Delivery, HeldLease, Hello, OutcomeVerdict, WorkProgress, WorkResult};
+use scheduler::command::CommandKind;
+use scheduler::dispatcher::{Delivery, ExecutorLeaseRef, Hello, OutcomeVerdict, WorkProgress, WorkResult};
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
 use super::world::{World, held, ids, of, retry, success, with_topic};
 
-fn with_progress(delivery: &Delivery, done: u64) -> HeldLease {
-    HeldLease { progress: Some(Arc::new(WorkProgress { done, total: 0, message: String::new() })), ..held(delivery) }
+fn with_progress(delivery: &Delivery, done: u64) -> ExecutorLeaseRef {
+    ExecutorLeaseRef {
+        progress: Some(Arc::new(WorkProgress { done, total: 0, message: String::new() })),
+        ..held(delivery)
+    }
 }
 
 fn progress(w: &World, delivery: &Delivery) -> Option<u64> {
@@ -28,10 +31,10 @@ fn only_successes_without_an_output_are_merged() {
     }
     w.advance(2_000);
     let delivered = of(&w.poll(), session);
-    w.report(session, &delivered[..1], WorkResult::Success { business: Bytes::new(), output: "42".into() });
+    w.report(session, &delivered[..1], WorkResult::Success { business_command: Bytes::new(), output: "42".into() });
     w.report(session, &delivered[1..], success());
     w.poll();
-    let [(_, Kind::Complete(single)), (_, Kind::CompleteRun(run))] = &w.proposals[..] else {
+    let [(_, CommandKind::Complete(single)), (_, CommandKind::CompleteRun(run))] = &w.proposals[..] else {
         panic!("{:?}", w.proposals)
     };
     assert_eq!((&single.output[..], run.due_deltas.len()), (&b"42"[..], 2));
@@ -80,7 +83,7 @@ fn the_late_policy_counts_blocked_time() {
         }
         w.advance(2_000 + overdue_ms);
         assert_eq!(ids(&w.poll()), delivered);
-        let skipped = w.proposals.iter().filter(|(_, command)| matches!(command, Kind::SkipLate(_)));
+        let skipped = w.proposals.iter().filter(|(_, command)| matches!(command, CommandKind::SkipLate(_)));
         assert_eq!(skipped.count(), 4 - delivered.len());
         assert!(w.d.take_lateness_events().is_none_or(|noted| noted.late.is_empty()), "blocked time is no lateness");
     }

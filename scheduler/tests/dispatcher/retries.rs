@@ -1,10 +1,10 @@
 //! Tests of the priority of retries, and of what a retry knows about earlier deliveries.
 
 use super::world::*;
-use scheduler::command::{Kind, Token, TopicSettings};
+use scheduler::command::{CommandKind, FencingToken, TopicSettings};
 use scheduler::dispatcher::{Config, Delivery, RetryHints, SessionId, WorkResult};
 use scheduler::lane::{Class, TopicId};
-use scheduler::record::AttemptProgress;
+use scheduler::record::AttemptHistory;
 use scheduler::time::Delay;
 
 fn world() -> World {
@@ -98,7 +98,7 @@ fn proposes_no_effect(w: &mut World, session: SessionId, delivery: &Delivery) ->
         WorkResult::Retry { error: "no".into(), after: Delay::ZERO, hints },
     );
     w.poll();
-    matches!(w.proposals.last(), Some((_, Kind::Retry(retry))) if retry.no_effect)
+    matches!(w.proposals.last(), Some((_, CommandKind::Retry(retry))) if retry.no_effect)
 }
 
 /// Fails if an executor is believed although another one may have received the work.
@@ -114,12 +114,12 @@ fn no_effect_is_believed_only_from_the_holder_and_in_its_term() {
     w.apply();
     w.advance(3_000);
 
-    let progress = AttemptProgress { no_effect: true, token: Some(first[0].token), ..AttemptProgress::default() };
+    let progress = AttemptHistory { no_effect: true, token: Some(first[0].token), ..AttemptHistory::default() };
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));
-    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptProgress { no_effect: false, ..progress.clone() })));
-    let earlier_term = Some(Token { term: first[0].token.term - 1, ..first[0].token });
-    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptProgress { token: earlier_term, ..progress.clone() })));
+    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptHistory { no_effect: false, ..progress.clone() })));
+    let earlier_term = Some(FencingToken { term: first[0].token.term - 1, ..first[0].token });
+    assert!(!retried[0].has_no_earlier_effect(Some(&AttemptHistory { token: earlier_term, ..progress.clone() })));
     w.report(a, &retried, WorkResult::Release { no_effect: true });
     let retried = of(&w.settle(), a);
     assert!(retried[0].has_no_earlier_effect(Some(&progress)));

@@ -1,6 +1,6 @@
 //! Limits on work that has fired: the rate of deliveries, and the maximum run time.
 
-use scheduler::command::{Kind, TopicSettings};
+use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{Config, Hello};
 use scheduler::lane::Class;
 use scheduler::time::Delay;
@@ -59,7 +59,7 @@ fn a_crash_counts_as_an_expired_lease_also_under_a_maximum_run_time() {
     w.d.close_session(session);
     w.wait(3_000);
     w.poll();
-    assert!(matches!(&w.proposals[0].1, Kind::Retry(retry) if retry.lease_expired));
+    assert!(matches!(&w.proposals[0].1, CommandKind::Retry(retry) if retry.lease_expired));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn no_extension_passes_the_maximum_run_time() {
             w.poll();
         }
         assert_eq!(elapsed_ms, expected_ms);
-        let Kind::Retry(retry) = &w.proposals[0].1 else { panic!("a failed attempt") };
+        let CommandKind::Retry(retry) = &w.proposals[0].1 else { panic!("a failed attempt") };
         assert_eq!((retry.error.as_str(), retry.lease_expired), ("exceeded the topic's maximum run time", false));
     }
 }
@@ -108,7 +108,7 @@ fn a_lower_lease_does_not_shorten_the_extensions_of_running_work() {
         assert!(w.proposals.is_empty());
         w.wait(1_000);
         w.poll();
-        assert!(matches!(&w.proposals[0].1, Kind::Retry(retry) if retry.lease_expired));
+        assert!(matches!(&w.proposals[0].1, CommandKind::Retry(retry) if retry.lease_expired));
     }
 }
 

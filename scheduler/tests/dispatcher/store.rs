@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use scheduler::command::run_codec;
-use scheduler::command::{DeliveryRef, Kind};
-use scheduler::dispatcher::{Marks, Row, RowLocation, RowSource, ScanProgress, Topic};
+use scheduler::command::{CommandKind, DeliveryRef};
+use scheduler::dispatcher::{FiredRow, Marks, RowLocation, RowSource, ScanProgress, Topic};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::reply::{self, Effect, FiringEntry, Receipt, Refusal, Reply};
 use scheduler::store::StoreError;
@@ -82,7 +82,7 @@ impl Store {
     }
 
     fn fired_to(&self, lane: LaneId) -> Position {
-        self.marks[&lane].released.unwrap_or(end()).min(Position::end_of(self.watermark))
+        self.marks[&lane].released.unwrap_or(end()).min(Position::last_possible_at(self.watermark))
     }
 
     fn find(&self, report: &DeliveryRef) -> Option<(LaneId, Position)> {
@@ -103,7 +103,7 @@ impl Store {
         few
     }
 
-    fn receipt(&self, position: Position, outcome: reply::Outcome, report: &DeliveryRef) -> Receipt {
+    fn receipt(&self, position: Position, outcome: reply::TriggerStatus, report: &DeliveryRef) -> Receipt {
         Receipt {
             log_index: self.index,
             generation: position.generation,
@@ -120,11 +120,11 @@ impl Store {
     fn ended(&self, report: &DeliveryRef) -> Reply {
         let generation = Generation::from_number(report.generation);
         let outcome = match () {
-            () if self.completed.contains(&generation) => reply::Outcome::Completed,
-            () if self.dead.contains(&generation) => reply::Outcome::DeadLettered,
+            () if self.completed.contains(&generation) => reply::TriggerStatus::Completed,
+            () if self.dead.contains(&generation) => reply::TriggerStatus::DeadLettered,
             () => return Reply::Refused(Refusal::NotFound),
         };
-        Reply::AlreadyDecided(self.receipt(Position::end_of(self.watermark), outcome, report))
+        Reply::AlreadyDecided(self.receipt(Position::last_possible_at(self.watermark), outcome, report))
     }
 
     fn failed(&mut self, report: &DeliveryRef, last: bool, effects: &mut Vec<Effect>) -> Reply {
@@ -140,19 +140,19 @@ impl Store {
         live.attempt += 1;
         if last || live.attempt == ATTEMPTS_MAX {
             self.dead.push(position.generation);
-            return Reply::Decided(self.receipt(position, reply::Outcome::DeadLettered, report));
+            return Reply::OutcomeDecided(self.receipt(position, reply::TriggerStatus::DeadLettered, report));
         }
         let lane =
             LaneId::new(lane.topic(), if lane.class().is_retry() { lane.class() } else { lane.class().retry_class() });
         let position = Position { due: self.watermark.after(BACKOFF), generation: position.generation };
         self.rows.insert((lane, position), live);
         effects.push(Effect::Inserted { lane, position });
-        Reply::Decided(self.receipt(position, reply::Outcome::Retrying, report))
+        Reply::OutcomeDecided(self.receipt(position, reply::TriggerStatus::Retrying, report))
     }
 
-    pub fn apply(&mut self, kind: &Kind, effects: &mut Vec<Effect>) -> Reply {
+    pub fn apply(&mut self, kind: &CommandKind, effects: &mut Vec<Effect>) -> Reply {
         match kind {
-            Kind::Complete(complete) => {
+            CommandKind::Complete(complete) => {
                 let report = complete.delivery.as_ref().unwrap();
                 if *complete.business_command == *REFUSED {
                     return Reply::Refused(Refusal::Business(Bytes::new()));
@@ -163,12 +163,15 @@ impl Store {
                 let due = self.rows.remove(&(lane, position)).map_or(position.due, |live| live.due);
                 self.completed.push(position.generation);
                 effects.push(Effect::Ended { lane, position });
-                Reply::Decided(Receipt { due, ..self.receipt(position, reply::Outcome::Completed, report) })
+                Reply::OutcomeDecided(Receipt {
+                    due,
+                    ..self.receipt(position, reply::TriggerStatus::Completed, report)
+                })
             }
-            Kind::Retry(retry) if retry.error.as_bytes() == REFUSED => Reply::Superseded,
-            Kind::Retry(retry) => self.failed(retry.delivery.as_ref().unwrap(), false, effects),
-            Kind::Fail(fail) => self.failed(fail.delivery.as_ref().unwrap(), true, effects),
-            Kind::CompleteRun(run) => {
+            CommandKind::Retry(retry) if retry.error.as_bytes() == REFUSED => Reply::Superseded,
+            CommandKind::Retry(retry) => self.failed(retry.delivery.as_ref().unwrap(), false, effects),
+            CommandKind::Fail(fail) => self.failed(fail.delivery.as_ref().unwrap(), true, effects),
+            CommandKind::CompleteRun(run) => {
                 let items = run_codec::decode(run).expect("a run of ours");
                 let lane = items.lane();
                 let mut rejected = Vec::new();
@@ -184,14 +187,14 @@ impl Store {
                 }
                 Reply::RunDecided { rejected }
             }
-            Kind::Release(release) => {
+            CommandKind::Release(release) => {
                 let lane = LaneId::from_number(release.lane).unwrap();
                 let to = position(release.due, release.generation);
                 let settings = &self.topics[lane.topic().0 as usize].settings;
                 if settings.paused || settings.rate_milli_per_second == 0 {
                     return Reply::Refused(Refusal::Invalid { field: "lane", expected: "rate-limited and not paused" });
                 }
-                assert!(to <= Position::end_of(self.watermark), "released early");
+                assert!(to <= Position::last_possible_at(self.watermark), "released early");
                 let to = to.min(self.here());
                 let released = self.marks.get_mut(&lane).unwrap().released.as_mut().unwrap();
                 if to > *released {
@@ -203,7 +206,7 @@ impl Store {
                 }
                 Reply::Done
             }
-            Kind::RaiseFloor(raise) => {
+            CommandKind::RaiseFloor(raise) => {
                 let lane = LaneId::from_number(raise.lane).unwrap();
                 let to = position(raise.due, raise.generation);
                 let live = self.rows.range((lane, Position::MIN)..(lane, to)).next();
@@ -215,14 +218,14 @@ impl Store {
                 effects.push(Effect::LaneChanged { lane });
                 Reply::Done
             }
-            Kind::ClearCompleted(clear) => {
+            CommandKind::ClearCompleted(clear) => {
                 let lane = LaneId::from_number(clear.lane).unwrap();
                 let (from, to) =
                     (position(clear.from_due, clear.from_generation), position(clear.due, clear.generation));
                 assert!(self.remove_ended((lane, from), (lane, to)), "asked to clear too many rows");
                 Reply::Done
             }
-            Kind::SkipLate(skip) => {
+            CommandKind::SkipLate(skip) => {
                 let report = DeliveryRef {
                     namespace: skip.namespace.clone(),
                     id: skip.id.clone(),
@@ -235,17 +238,17 @@ impl Store {
                 self.rows.remove(&(lane, position));
                 self.dead.push(position.generation);
                 effects.push(Effect::Ended { lane, position });
-                Reply::Ended(self.receipt(position, reply::Outcome::DeadLettered, &report))
+                Reply::Ended(self.receipt(position, reply::TriggerStatus::DeadLettered, &report))
             }
-            Kind::Abort(abort) => {
+            CommandKind::Abort(abort) => {
                 let found = self.rows.iter().find(|(_, live)| *live.id == *abort.id).map(|(&key, _)| key);
                 let Some((lane, position)) = found else { return Reply::Refused(Refusal::NotFound) };
                 self.rows.remove(&(lane, position));
                 effects.extend([Effect::Aborted { lane, position }, Effect::Ended { lane, position }]);
                 let attempt = u32::from(abort.undelivered_generation != position.generation.number());
-                Reply::Decided(self.receipt(
+                Reply::OutcomeDecided(self.receipt(
                     position,
-                    reply::Outcome::Aborted,
+                    reply::TriggerStatus::Aborted,
                     &DeliveryRef { attempt, ..DeliveryRef::default() },
                 ))
             }
@@ -256,7 +259,7 @@ impl Store {
 
 /// Returns the last possible position.
 fn end() -> Position {
-    Position::end_of(Timestamp::MAX)
+    Position::last_possible_at(Timestamp::MAX)
 }
 
 fn position(due: u64, generation: u64) -> Position {
@@ -264,14 +267,14 @@ fn position(due: u64, generation: u64) -> Position {
 }
 
 impl RowSource for Store {
-    fn rows(
+    fn read_unended_rows(
         &self,
         lane: LaneId,
         from: Position,
         to: Position,
         rows_max: usize,
         bytes_max: usize,
-        rows: &mut Vec<Row>,
+        rows: &mut Vec<FiredRow>,
     ) -> Result<ScanProgress, StoreError> {
         self.reads.set(self.reads.get() + 1);
         if self.failures.get() > 0 {
@@ -286,14 +289,14 @@ impl RowSource for Store {
             let first = ended.next_if(|row| live.peek().is_none_or(|(live, _)| row < live));
             let Some(&(_, position)) = first.or_else(|| live.peek().map(|(row, _)| *row)) else { break };
             if passed == rows_max || bytes >= bytes_max {
-                return Ok(ScanProgress { last, has_more: true });
+                return Ok(ScanProgress { last_scanned_position: last, has_more: true });
             }
             passed += 1;
             self.passed.set(self.passed.get() + 1);
             last = Some(position);
             let Some((_, live)) = live.next_if(|_| first.is_none()) else { continue };
             bytes += live.bytes;
-            rows.push(Row {
+            rows.push(FiredRow {
                 position,
                 id: live.id.clone(),
                 shard: live.shard,
@@ -301,7 +304,7 @@ impl RowSource for Store {
                 max_attempts: 0,
                 expired_leases: 0,
                 snoozes: 0,
-                fired: self.fired(lane, position),
+                firing_entry: self.fired(lane, position),
                 skip_when_later: live.skip_when_later,
                 delay_by_links: live.blocked,
                 has_links: self.has_links,
@@ -309,10 +312,10 @@ impl RowSource for Store {
                 value: Bytes::from(vec![0; live.bytes]),
             });
         }
-        Ok(ScanProgress { last, has_more: false })
+        Ok(ScanProgress { last_scanned_position: last, has_more: false })
     }
 
-    fn count(
+    fn last_position_and_count(
         &self,
         lane: LaneId,
         from: Position,
@@ -326,7 +329,11 @@ impl RowSource for Store {
         Ok(found.into_iter().take(count_max).next_back().map(|last| (last, count)))
     }
 
-    fn locate(&self, namespace: &str, held: &[(&str, Generation)]) -> Result<Vec<Option<RowLocation>>, StoreError> {
+    fn locate_fired(
+        &self,
+        namespace: &str,
+        held: &[(&str, Generation)],
+    ) -> Result<Vec<Option<RowLocation>>, StoreError> {
         let one = |&(id, generation): &(&str, Generation)| {
             let report = DeliveryRef {
                 namespace: namespace.to_owned(),
@@ -343,7 +350,7 @@ impl RowSource for Store {
                 shard,
                 attempt,
                 last_ended_lease_token: None,
-                fired: self.fired(lane, position),
+                firing_entry: self.fired(lane, position),
             })
         };
         Ok(held.iter().map(one).collect())

@@ -2,7 +2,7 @@
 
 use scheduler::dispatcher::{Config, Delivery, Hello, OutcomeVerdict, SessionId, WorkResult};
 use scheduler::lane::{Class, LaneId};
-use scheduler::record::AttemptProgress;
+use scheduler::record::AttemptHistory;
 
 use super::world::{World, held, ids, nothing, of, release};
 
@@ -74,7 +74,7 @@ fn only_a_release_without_the_guarantee_leaves_its_row_in_doubt() {
 fn a_release_does_not_lift_the_doubt_of_a_lost_stream_or_an_earlier_leader() {
     for has_new_leader in [false, true] {
         let mut w = backlog();
-        let hello = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 1) };
+        let hello = Hello { process_or_poll_id: 7, ..w.hello("e", "shop", &["send"], 1) };
         w.open_with(hello.clone());
         assert_eq!(ids(&w.poll()), ["a"]);
         if has_new_leader {
@@ -104,7 +104,7 @@ fn work_is_inherited_until_this_leader_has_a_doubt_of_its_own() {
     let retry = Delivery { lane: LaneId::new(again[0].lane.topic(), Class::Retry), ..again[0].clone() };
     for no_effect in [false, true] {
         assert_eq!(
-            retry.is_in_doubt_only_by_failover(Some(&AttemptProgress { no_effect, ..AttemptProgress::default() })),
+            retry.is_in_doubt_only_by_failover(Some(&AttemptHistory { no_effect, ..AttemptHistory::default() })),
             no_effect
         );
     }
@@ -114,14 +114,14 @@ fn work_is_inherited_until_this_leader_has_a_doubt_of_its_own() {
 fn a_second_process_with_the_same_name_leaves_the_first_its_leases() {
     for (has_crashed, returns) in [(true, false), (false, false), (false, true)] {
         let mut w = backlog();
-        let first = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 1) };
+        let first = Hello { process_or_poll_id: 7, ..w.hello("e", "shop", &["send"], 1) };
         let session = w.open_with(first.clone()).session;
         let lease = held(&of(&w.poll(), session)[0]);
         if has_crashed {
             w.d.close_session(session);
         }
         for _ in 0..2 {
-            let session = w.open_with(Hello { instance: 8, ..first.clone() }).session;
+            let session = w.open_with(Hello { process_or_poll_id: 8, ..first.clone() }).session;
             w.d.drain_session(session);
         }
         w.poll();
@@ -140,10 +140,10 @@ fn a_second_process_with_the_same_name_leaves_the_first_its_leases() {
 fn work_lost_with_a_stream_uses_an_attempt_only_if_the_process_is_new() {
     for (instance, attempts_used) in [(7, 0), (8, 1), (0, 1)] {
         let mut w = backlog();
-        let hello = Hello { instance: 7, ..w.hello("e", "shop", &["send"], 2) };
+        let hello = Hello { process_or_poll_id: 7, ..w.hello("e", "shop", &["send"], 2) };
         let session = w.open_with(hello.clone()).session;
         let delivered = of(&w.poll(), session);
-        w.open_with(Hello { instance, held_leases: vec![held(&delivered[0])], ..hello });
+        w.open_with(Hello { process_or_poll_id: instance, held_leases: vec![held(&delivered[0])], ..hello });
         let again = w.poll();
         assert_eq!(w.proposals.len(), attempts_used, "instance {instance}");
         assert_eq!(ids(&again), [if attempts_used == 0 { "b" } else { "c" }]);
@@ -154,7 +154,12 @@ fn work_lost_with_a_stream_uses_an_attempt_only_if_the_process_is_new() {
 fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
     let mut w = backlog();
     let poll = |w: &mut World, executor: &str, instance: u64, lost_polls: Vec<u64>| {
-        let hello = Hello { is_poll: true, instance, lost_polls, ..w.hello(executor, "shop", &["send"], 1) };
+        let hello = Hello {
+            is_poll: true,
+            process_or_poll_id: instance,
+            lost_polls,
+            ..w.hello(executor, "shop", &["send"], 1)
+        };
         let session = w.open_with(hello).session;
         let delivered = w.poll();
         w.d.close_session(session);
@@ -171,9 +176,9 @@ fn work_of_a_lost_poll_goes_to_the_next_poll_of_that_executor() {
 fn a_lost_poll_whose_session_is_still_open_gets_no_more_work() {
     let mut w = backlog();
     let hello = Hello { is_poll: true, ..w.hello("e", "shop", &["send"], 100) };
-    w.open_with(Hello { instance: 1, ..hello.clone() });
+    w.open_with(Hello { process_or_poll_id: 1, ..hello.clone() });
     let lost = w.poll();
-    let next = w.open_with(Hello { instance: 2, lost_polls: vec![1], ..hello }).session;
+    let next = w.open_with(Hello { process_or_poll_id: 2, lost_polls: vec![1], ..hello }).session;
     assert_eq!(of(&w.poll(), next).len(), lost.len());
     assert_eq!(w.status().sessions.len(), 1);
 }
@@ -192,7 +197,7 @@ fn work_of_an_abandoned_poll_is_dispatched_again_at_once() {
 #[test]
 fn the_first_credit_may_be_less_than_the_window() {
     let mut w = backlog();
-    let session = w.open_with(Hello { credit: 1, ..w.hello("e", "shop", &["send"], 4) }).session;
+    let session = w.open_with(Hello { reduced_initial_credit: 1, ..w.hello("e", "shop", &["send"], 4) }).session;
     assert_eq!(ids(&w.poll()), ["a"]);
     w.d.grant_credit(w.now(), session, 9);
     assert_eq!(ids(&w.poll()), ["b", "c", "d"]);

@@ -17,7 +17,7 @@ fn fired() -> (World, Generation) {
 fn withdraw(w: &mut World, generation: Generation, business: &'static [u8]) -> bool {
     let withdrawal =
         Withdrawal { namespace: "shop".into(), id: "a".into(), generation, business_command: business.into() };
-    w.d.withdraw(withdrawal, &w.store).unwrap()
+    w.d.withdraw_if_never_delivered(withdrawal, &w.store).unwrap()
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn undelivered_work_is_withheld_until_the_log_has_completed_it() {
     w.refuse();
     w.wait(100);
     assert!(w.settle().is_empty());
-    assert_eq!((w.status().dispatched, &w.store.completed), (0, &vec![generation]));
+    assert_eq!((w.status().dispatched_unfinished, &w.store.completed), (0, &vec![generation]));
 }
 
 #[test]

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use scheduler::command::{Kind, TopicSettings};
+use scheduler::command::{CommandKind, TopicSettings};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, Dispatcher, HeldLease, Hello, Marks, Origin, Outcome, OutcomeResult,
-    ProposalTicket, SessionId, Status, Term, Topic, Welcome, WorkResult, shard_of,
+    Action, Config, Delivery, Dispatcher, ExecutorLeaseRef, Hello, Marks, OutcomeResult, OutcomeSender, ProposalResult,
+    ProposalTicket, ReportedOutcome, SessionId, Status, TermStart, Topic, Welcome, WorkResult, shard_of,
 };
 use scheduler::lane::{Class, Generation, LaneId, Position, TopicId};
 use scheduler::reply::Effect;
@@ -27,15 +27,15 @@ pub struct World {
     /// The monotonic clock. It equals `now` unless a test changes one of them.
     pub up: Uptime,
     /// Proposals that the log has not decided.
-    pub proposals: Vec<(ProposalTicket, Kind)>,
+    pub proposals: Vec<(ProposalTicket, CommandKind)>,
     /// Decisions that the dispatcher has not received.
-    pub decisions: Vec<(ProposalTicket, Decision)>,
+    pub decisions: Vec<(ProposalTicket, ProposalResult)>,
     /// The verdicts sent, in order.
-    pub results: Vec<(Origin, OutcomeResult)>,
+    pub results: Vec<(OutcomeSender, OutcomeResult)>,
     /// The shard assignments sent, in order.
     pub assigned: Vec<(SessionId, Arc<str>, u32)>,
     /// The revocations sent, in order.
-    pub revoked: Vec<(SessionId, HeldLease)>,
+    pub revoked: Vec<(SessionId, ExecutorLeaseRef)>,
 }
 
 impl World {
@@ -43,7 +43,7 @@ impl World {
         let store = Store { index: 1, watermark: Timestamp::from_millis(1_000), ..Store::default() };
         let now = store.watermark;
         let up = Uptime::from_millis(now.as_millis());
-        let term = Term { epoch: EPOCH, term: 1, first_index: 2, watermark: now };
+        let term = TermStart { epoch: EPOCH, term: 1, first_index: 2, watermark_at_start: now };
         let mut world = World {
             d: Dispatcher::new(config.clone(), term, Now { time: now, uptime: up }),
             store,
@@ -68,7 +68,7 @@ impl World {
         self.proposals.clear();
         self.decisions.clear();
         let first_index = self.store.index + 1;
-        let term = Term { epoch: EPOCH, term: self.term, first_index, watermark: self.store.watermark };
+        let term = TermStart { epoch: EPOCH, term: self.term, first_index, watermark_at_start: self.store.watermark };
         self.d = Dispatcher::new(self.config.clone(), term, self.now());
         for topic in &self.store.topics {
             self.d.set_topic(self.now(), topic.clone());
@@ -154,9 +154,10 @@ impl World {
     /// Advances the clocks and the watermark.
     pub fn advance(&mut self, to: u64) {
         let to = Timestamp::from_millis(to);
-        let before = Position::end_of(self.store.watermark);
-        let due =
-            |lane: &&LaneId| self.store.rows.range((**lane, before)..=(**lane, Position::end_of(to))).next().is_some();
+        let before = Position::last_possible_at(self.store.watermark);
+        let due = |lane: &&LaneId| {
+            self.store.rows.range((**lane, before)..=(**lane, Position::last_possible_at(to))).next().is_some()
+        };
         let lanes: Vec<_> = self.store.marks.keys().filter(due).copied().collect();
         self.store.index += 1;
         self.store.watermark = to;
@@ -253,21 +254,21 @@ impl World {
                 }
             }
             let (index, time) = (self.store.index, self.store.watermark);
-            self.decisions.push((ticket, Decision::Applied { index, time, reply }));
+            self.decisions.push((ticket, ProposalResult::Applied { index, time, reply }));
         }
     }
 
     /// Passes the held-back replies to the dispatcher.
     pub fn send_replies(&mut self) {
         for (ticket, decision) in std::mem::take(&mut self.decisions) {
-            self.d.handle_decision(self.now(), ticket, decision);
+            self.d.handle_proposal_result(self.now(), ticket, decision);
         }
     }
 
     /// Fails all proposals.
     pub fn refuse(&mut self) {
         for (ticket, _) in std::mem::take(&mut self.proposals) {
-            self.d.handle_decision(self.now(), ticket, Decision::ProposeAgain);
+            self.d.handle_proposal_result(self.now(), ticket, ProposalResult::ProposeAgain);
         }
     }
 
@@ -275,7 +276,7 @@ impl World {
     pub fn apply_unknown(&mut self) {
         self.apply_without_replies();
         for (_, decision) in &mut self.decisions {
-            *decision = Decision::ProposeAgain;
+            *decision = ProposalResult::ProposeAgain;
         }
         self.send_replies();
     }
@@ -294,7 +295,7 @@ impl World {
     pub fn report(&mut self, session: SessionId, deliveries: &[Delivery], result: WorkResult) {
         let executor: Arc<str> = format!("by-{}", session.0).into();
         let outcomes = deliveries.iter().map(|delivery| outcome(delivery, result.clone())).collect();
-        self.d.report_outcomes(self.now(), Origin::Session(session), &executor, outcomes);
+        self.d.report_outcomes(self.now(), OutcomeSender::Session(session), &executor, outcomes);
     }
 
     /// Reports success, and grants the credit again.
@@ -321,7 +322,7 @@ pub fn success() -> WorkResult {
 }
 
 pub fn nothing() -> WorkResult {
-    WorkResult::EndedWithoutEffect { business: Bytes::from_static(b"not reached") }
+    WorkResult::EndedWithoutEffect { business_command: Bytes::from_static(b"not reached") }
 }
 
 /// Returns the release of an executor that guarantees that the work has not started.
@@ -333,8 +334,8 @@ pub fn retry() -> WorkResult {
     WorkResult::retry("no".into())
 }
 
-pub fn held(delivery: &Delivery) -> HeldLease {
-    HeldLease {
+pub fn held(delivery: &Delivery) -> ExecutorLeaseRef {
+    ExecutorLeaseRef {
         namespace: delivery.topic.namespace.clone(),
         id: delivery.row.id.clone(),
         generation: delivery.row.position.generation,
@@ -344,8 +345,8 @@ pub fn held(delivery: &Delivery) -> HeldLease {
     }
 }
 
-pub fn outcome(delivery: &Delivery, result: WorkResult) -> Outcome {
-    Outcome { sequence: delivery.token.counter, lease: held(delivery), result }
+pub fn outcome(delivery: &Delivery, result: WorkResult) -> ReportedOutcome {
+    ReportedOutcome { sequence: delivery.token.counter, lease: held(delivery), result }
 }
 
 /// Returns the ids of deliveries, in order.

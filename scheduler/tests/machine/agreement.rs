@@ -20,13 +20,13 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     prop_assert_eq!(summary.rows, store.rows().len() as u64);
     for number in 0..7 {
         let id = format!("id-{number}");
-        let view = read::get(store, NAMESPACE, &id).unwrap();
+        let view = read::get_trigger(store, NAMESPACE, &id).unwrap();
         let expected = model.get(&id);
         let receipt = view.as_ref().map(|view| view.receipt.clone());
         prop_assert_eq!(receipt, expected.map(|trigger| trigger.receipt()));
         if let (Some(view), Some(trigger)) = (view, expected) {
             prop_assert_eq!(
-                (view.lane.class(), view.position, view.class),
+                (view.lane.class(), view.position, view.first_attempt_class),
                 (trigger.place.0, trigger.place.1, trigger.class)
             );
             prop_assert_eq!(view.created, trigger.first.decided_at);
@@ -77,7 +77,10 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
     }
     for topic in 0..model.topics.len() {
         let (stored, own) = (read::topic(store, TopicId(topic as u32)).unwrap().unwrap(), &model.topics[topic].1);
-        prop_assert_eq!((stored.deleted, stored.version, &stored.settings), (own.deleted, own.version, &own.settings));
+        prop_assert_eq!(
+            (stored.deleted, stored.settings_version, &stored.settings),
+            (own.deleted, own.version, &own.settings)
+        );
         let counts = read::topic_counts(store, TopicId(topic as u32)).unwrap();
         let count = |wanted: fn(&State) -> bool| {
             model.ids.values().filter(|trigger| trigger.topic == topic && wanted(&trigger.state)).count() as u64
@@ -89,8 +92,15 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
         prop_assert_eq!(counts.completed_total, model.completed.get(&topic).copied().unwrap_or(0));
         for class in Class::ALL {
             let lane = LaneId::new(TopicId(topic as u32), class);
-            let rows =
-                read::due_rows(store, lane, Position::MIN, Position::end_of(Timestamp::MAX), 100, 1 << 20).unwrap();
+            let rows = read::fired_unfinished_rows(
+                store,
+                lane,
+                Position::MIN,
+                Position::last_possible_at(Timestamp::MAX),
+                100,
+                1 << 20,
+            )
+            .unwrap();
             prop_assert_eq!(rows.next, None);
             let ready =
                 |id: &String| matches!(model.ids[id].state, State::Fired(_) | State::Retrying { ready: true, .. });
@@ -101,7 +111,7 @@ pub fn same_as(model: &Model, store: &MemoryStore) -> Result<(), TestCaseError> 
                 for row in rows.rows {
                     let receipt = model.ids[&row.id].receipt();
                     prop_assert_eq!(
-                        (Some(row.fired), row.due, row.failed_attempts),
+                        (Some(row.firing_entry), row.due, row.failed_attempts),
                         (receipt.fired, receipt.due, receipt.attempt)
                     );
                 }

@@ -31,23 +31,28 @@ pub fn campaigns(store: &MemoryStore) -> BTreeMap<(String, String), Campaign> {
 fn counts(replica: &Partition, name: &str) -> [u64; 5] {
     scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:#?}")).unwrap();
     let it = campaigns(&replica.store).remove(&("mail".into(), name.into())).unwrap_or_default();
-    [it.waiting, it.dead, it.completed, it.dropped, it.cancelled]
+    [it.waiting, it.dead, it.completed, it.dropped_dead_letters, it.cancelled]
 }
 
 fn member(id: &str, campaign: &str, due: u64) -> Schedule {
     Schedule { labels: labels(campaign), ..schedule(id, due) }
 }
 
-fn accepted(replica: &mut Partition, time: u64, commands: impl IntoIterator<Item = Kind>) {
+fn accepted(replica: &mut Partition, time: u64, commands: impl IntoIterator<Item = CommandKind>) {
     let replies = replica.at(time, commands.into_iter().collect());
     assert_eq!(replies.iter().find(|reply| matches!(reply, Reply::Refused(_) | Reply::Superseded)), None);
 }
 
-fn set_topic(settings: TopicSettings) -> Kind {
-    Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "mail".into(), version: 1, settings: Some(settings) })
+fn set_topic(settings: TopicSettings) -> CommandKind {
+    CommandKind::SetTopic(SetTopic {
+        namespace: NAMESPACE.into(),
+        topic: "mail".into(),
+        version: 1,
+        settings: Some(settings),
+    })
 }
 
-fn run_of_first_entry(places: std::ops::Range<usize>) -> Kind {
+fn run_of_first_entry(places: std::ops::Range<usize>) -> CommandKind {
     let positions: Vec<_> = places.map(|place| at(1_000, Generation::new(1, place))).collect();
     run(LaneId::new(TopicId(0), Class::Normal).number(), &positions)
 }
@@ -60,18 +65,19 @@ fn rows_of(replica: &Partition, tags: &[u8]) -> usize {
 fn triggers_of_an_earlier_level_are_counted_only_when_they_are_replaced() {
     let mut replica = Partition::default();
     let old = [("ran", 1_000), ("dead", 1_000), ("cancelled", 9_000), ("replaced", 9_000)];
-    let old = old.map(|(id, due)| Kind::Schedule(member(id, "spring", due)));
+    let old = old.map(|(id, due)| CommandKind::Schedule(member(id, "spring", due)));
     replica.apply_bytes(1, entry_at_level(LEVEL_0_3, 1_000, old.into())).unwrap();
     replica.at(1_001, Vec::new());
     assert_eq!(rows_of(&replica, &[keys::CAMPAIGN, keys::CAMPAIGN_EXPIRY, keys::IN_CAMPAIGNS_COUNT]), 0);
 
-    let fail = Kind::Fail(Fail { delivery: report("dead", Generation::new(1, 1), 1), error: "no".into() });
-    let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "dead".into(), ..Requeue::default() });
-    let new = Kind::Schedule(member("new", "spring", 9_000));
+    let fail = CommandKind::Fail(Fail { delivery: report("dead", Generation::new(1, 1), 1), error: "no".into() });
+    let requeue =
+        CommandKind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "dead".into(), ..Requeue::default() });
+    let new = CommandKind::Schedule(member("new", "spring", 9_000));
     accepted(&mut replica, 2_000, [new, run_of_first_entry(0..1), fail, requeue, cancel("cancelled")]);
     assert_eq!(counts(&replica, "spring"), [1, 0, 0, 0, 0]);
     let replace = Schedule { if_exists: IfExists::Replace.into(), fingerprint: 2, ..member("replaced", "spring", 0) };
-    accepted(&mut replica, 3_000, [Kind::Schedule(replace)]);
+    accepted(&mut replica, 3_000, [CommandKind::Schedule(replace)]);
     assert_eq!(counts(&replica, "spring"), [2, 0, 0, 0, 0]);
 }
 
@@ -80,9 +86,9 @@ fn a_skip_and_a_cancelled_dependency_are_counted() {
     let mut replica = Partition::default();
     let links = Some(Box::new(Links { depends_on: vec!["first".into()], ..Links::default() }));
     let triggers = [schedule("first", 9_000), Schedule { links, ..member("then", "a", 0) }, member("due", "a", 0)];
-    accepted(&mut replica, 1_000, triggers.into_iter().chain([member("nameless", "", 0)]).map(Kind::Schedule));
+    accepted(&mut replica, 1_000, triggers.into_iter().chain([member("nameless", "", 0)]).map(CommandKind::Schedule));
     assert_eq!((counts(&replica, "a"), campaigns(&replica.store).len()), ([2, 0, 0, 0, 0], 1));
-    let skip = Kind::Skip(Skip { namespace: NAMESPACE.into(), id: "due".into(), generation: 0 });
+    let skip = CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: "due".into(), generation: 0 });
     let pause = set_topic(TopicSettings { paused: true, ..default_topic_settings() });
     accepted(&mut replica, 2_000, [pause, skip, cancel("first")]);
     assert_eq!(counts(&replica, "a"), [0, 1, 0, 0, 1]);
@@ -92,14 +98,14 @@ fn a_skip_and_a_cancelled_dependency_are_counted() {
 fn successes_stay_in_one_run_and_every_row_is_swept() {
     let mut replica = Partition::default();
     let own_names =
-        (0..1_000).map(|number| Kind::Schedule(member(&format!("t{number}"), &format!("c{number}"), 1_000)));
+        (0..1_000).map(|number| CommandKind::Schedule(member(&format!("t{number}"), &format!("c{number}"), 1_000)));
     accepted(
         &mut replica,
         1_000,
         own_names.chain([set_topic(TopicSettings { retention_ms: 5_000, ..default_topic_settings() })]),
     );
     accepted(&mut replica, 2_000, [run_of_first_entry(0..1_000)]);
-    assert_eq!([keys::RUN, keys::HISTORY].map(|tag| rows_of(&replica, &[tag])), [1, 0]);
+    assert_eq!([keys::RUN, keys::INDIVIDUALLY_ENDED_INDEX].map(|tag| rows_of(&replica, &[tag])), [1, 0]);
     replica.at(6_999, Vec::new());
     assert_eq!(counts(&replica, "c999"), [0, 0, 1, 0, 0]);
     replica.at(7_000, Vec::new());
@@ -117,7 +123,7 @@ fn a_split_keeps_the_ended_triggers_for_as_long_as_any_waits() {
     let mut replica = Partition::default();
     // The ids `c`, `a` and `b` belong to the children 0, 1 and 2.
     let triggers = [("x", 1_000), ("c", 2_000), ("a", 9_000), ("b", 3_000)];
-    accepted(&mut replica, 1_000, triggers.map(|(id, due)| Kind::Schedule(member(id, "spring", due))));
+    accepted(&mut replica, 1_000, triggers.map(|(id, due)| CommandKind::Schedule(member(id, "spring", due))));
     accepted(&mut replica, 1_000, [run_of_first_entry(0..1)]);
     let children = divide(&replica.store).map(|store| counts(&Partition::of(store), "spring"));
     assert_eq!(children, [[1, 0, 0, 0, 0], [1, 0, 1, 0, 0], [1, 0, 0, 0, 0]]);
@@ -129,7 +135,7 @@ fn lists_are_filtered_and_continued() {
     let all = ["shop a x", "shop a x\0y", "shop a y", "shop a.b x", "shop b y", "shop-2 a x", "sho a x"];
     let schedule = |(number, names): (usize, &str)| {
         let [namespace, topic, name] = names.split(' ').collect::<Vec<_>>()[..] else { unreachable!() };
-        Kind::Schedule(Schedule {
+        CommandKind::Schedule(Schedule {
             namespace: namespace.into(),
             topic: topic.into(),
             ..member(&number.to_string(), name, 0)

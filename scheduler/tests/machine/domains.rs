@@ -6,14 +6,14 @@ use scheduler::lane::Generation;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
-use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::reply::{Refusal, Reply, TriggerStatus};
 use scheduler::time::Timestamp;
 
 use crate::machine::harness::{NAMESPACE, Partition, complete, entry, receipt, report, retry};
 use crate::machine::stock::{COUNTED, DEAD_LETTERED};
 
-fn business(body: String) -> Kind {
-    Kind::Business(Business { namespace: NAMESPACE.into(), body: body.into() })
+fn business(body: String) -> CommandKind {
+    CommandKind::Business(Business { namespace: NAMESPACE.into(), body: body.into() })
 }
 
 fn dead_lettered(replica: &Partition) -> usize {
@@ -74,11 +74,11 @@ fn a_domain_is_notified_of_dead_letters() {
     replica.one(4_000, retry("hold-a", generation, 1));
     assert_eq!(dead_lettered(&replica), 0, "one attempt of several");
     replica.at(100_000, vec![]);
-    let fail = || Kind::Fail(Fail { delivery: report("hold-a", generation, 2), error: "never".into() });
-    assert_eq!(receipt(&replica.one(100_001, fail())).outcome, Outcome::DeadLettered);
+    let fail = || CommandKind::Fail(Fail { delivery: report("hold-a", generation, 2), error: "never".into() });
+    assert_eq!(receipt(&replica.one(100_001, fail())).outcome, TriggerStatus::DeadLettered);
     assert_eq!(dead_lettered(&replica), 1);
     let after = replica.get("after-a").unwrap();
-    assert_eq!((after.state, after.due), (Outcome::Scheduled, Timestamp::from_millis(101_001)));
+    assert_eq!((after.state, after.due), (TriggerStatus::Scheduled, Timestamp::from_millis(101_001)));
     // A duplicate report is already decided, and the domain is not notified again.
     assert!(matches!(replica.one(200_000, fail()), Reply::AlreadyDecided(_)));
     assert_eq!(replica.get("after-a").unwrap().generation, after.generation);
@@ -91,7 +91,7 @@ fn a_domain_is_notified_of_dead_letters() {
     let mut time = 4_000;
     for attempt in 1.. {
         let reply = replica.one(time, retry("hold-c", generation, attempt));
-        if receipt(&reply).outcome == Outcome::DeadLettered {
+        if receipt(&reply).outcome == TriggerStatus::DeadLettered {
             break;
         }
         assert_eq!(dead_lettered(&replica), 0, "attempt {attempt}");
@@ -106,7 +106,7 @@ fn a_domain_is_notified_of_dead_letters() {
 #[test]
 fn a_domain_that_rejects_a_dead_letter_halts() {
     let (mut replica, generation) = held("stubborn");
-    let fail = Kind::Fail(Fail { delivery: report("hold-stubborn", generation, 1), error: "never".into() });
+    let fail = CommandKind::Fail(Fail { delivery: report("hold-stubborn", generation, 1), error: "never".into() });
     let index = replica.machine.applied_index() + 1;
     let halt = replica.apply_bytes(index, entry(4_000, vec![fail])).unwrap_err();
     assert!(halt.reason.contains("a business domain rejected the dead letter hold-stubborn"), "{}", halt.reason);
@@ -125,13 +125,13 @@ fn a_domain_moves_a_trigger_until_it_fires() {
     let moved = Reply::Business(Bytes::from_static(b"moved"));
     assert_eq!(replica.at(3_000, moves), [moved.clone(), moved]);
     let view = replica.get("hold-a").unwrap();
-    assert_eq!((view.state, view.due), (Outcome::Scheduled, Timestamp::from_millis(33_000)));
+    assert_eq!((view.state, view.due), (TriggerStatus::Scheduled, Timestamp::from_millis(33_000)));
     // Each command uses one place, and each reschedule another.
     assert_eq!((view.generation.log_index(), view.generation.place_in_entry()), (3, 3));
     assert_ne!(view.generation, first);
     let late = replica.one(33_000, business("move a 1000".into()));
     assert_eq!(late, Reply::Refused(Refusal::Business(Bytes::from_static(b"too-late"))));
-    assert_eq!(replica.get("hold-a").unwrap().state, Outcome::Fired);
+    assert_eq!(replica.get("hold-a").unwrap().state, TriggerStatus::Fired);
 }
 
 /// Domain counters are summed over commands and entries. A rejected command adds nothing and notifies no watcher.

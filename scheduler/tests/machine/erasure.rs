@@ -1,6 +1,6 @@
 //! The record of erasures, and the keys that may hold erased data.
 
-use scheduler::command::{Kind, Schedule};
+use scheduler::command::{CommandKind, Schedule};
 use scheduler::keys;
 use scheduler::read::erasure;
 use scheduler::store::Write;
@@ -31,7 +31,7 @@ fn only_the_large_lanes_of_callers_are_left_out() {
         for thousand in 0..thousands {
             let one = |number| {
                 let id = format!("{topic}-{thousand}-{number}");
-                Kind::Schedule(Schedule { topic: topic.into(), ..schedule(&id, 9_000) })
+                CommandKind::Schedule(Schedule { topic: topic.into(), ..schedule(&id, 9_000) })
             };
             replica.at(1_000, (0..1_000).map(one).collect());
         }

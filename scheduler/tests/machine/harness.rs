@@ -4,7 +4,7 @@ use bytes::Bytes;
 use prost::Message;
 use scheduler::command::*;
 use scheduler::lane::{Generation, Position};
-use scheduler::machine::{Applied, FEATURE_LEVEL, Halt, Machine};
+use scheduler::machine::{ApplyOutput, FEATURE_LEVEL, Halt, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Receipt, Refusal, Reply};
@@ -25,11 +25,11 @@ impl Default for Partition {
     }
 }
 
-pub fn entry(time: u64, commands: Vec<Kind>) -> Bytes {
+pub fn entry(time: u64, commands: Vec<CommandKind>) -> Bytes {
     entry_at_level(FEATURE_LEVEL, time, commands)
 }
 
-pub fn entry_at_level(level: u32, time: u64, commands: Vec<Kind>) -> Bytes {
+pub fn entry_at_level(level: u32, time: u64, commands: Vec<CommandKind>) -> Bytes {
     let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
     Entry { time, commands, feature_level: level }.encode_to_vec().into()
 }
@@ -39,23 +39,23 @@ impl Partition {
         Partition { machine: Machine::open(Stock, &store).unwrap(), store }
     }
 
-    pub fn apply_bytes(&mut self, index: u64, entry: Bytes) -> Result<Applied, Halt> {
+    pub fn apply_bytes(&mut self, index: u64, entry: Bytes) -> Result<ApplyOutput, Halt> {
         self.store.apply(&mut self.machine, index, entry)
     }
 
     /// Applies the commands in the next entry.
-    pub fn at(&mut self, time: u64, commands: Vec<Kind>) -> Vec<Reply> {
+    pub fn at(&mut self, time: u64, commands: Vec<CommandKind>) -> Vec<Reply> {
         let index = self.machine.applied_index() + 1;
         self.apply_bytes(index, entry(time, commands)).unwrap().replies
     }
 
     /// Applies one command in the next entry.
-    pub fn one(&mut self, time: u64, command: Kind) -> Reply {
+    pub fn one(&mut self, time: u64, command: CommandKind) -> Reply {
         self.at(time, vec![command]).remove(0)
     }
 
     pub fn get(&self, id: &str) -> Option<TriggerView> {
-        read::get(&self.store, NAMESPACE, id).unwrap()
+        read::get_trigger(&self.store, NAMESPACE, id).unwrap()
     }
 }
 
@@ -72,25 +72,25 @@ pub fn schedule(id: &str, at: u64) -> Schedule {
     }
 }
 
-pub fn cancel(id: &str) -> Kind {
-    Kind::Cancel(Cancel { namespace: NAMESPACE.into(), id: id.into(), ..Cancel::default() })
+pub fn cancel(id: &str) -> CommandKind {
+    CommandKind::Cancel(Cancel { namespace: NAMESPACE.into(), id: id.into(), ..Cancel::default() })
 }
 
 /// Returns a Transact of these commands, without a request id.
-pub fn transact(commands: impl IntoIterator<Item = Kind>) -> Transact {
+pub fn transact(commands: impl IntoIterator<Item = CommandKind>) -> Transact {
     let change = |kind| match kind {
-        Kind::Schedule(command) => Change::Schedule(command),
-        Kind::Cancel(command) => Change::Cancel(command),
-        Kind::Reschedule(command) => Change::Reschedule(command),
-        Kind::RunNow(command) => Change::RunNow(command),
+        CommandKind::Schedule(command) => TransactChange::Schedule(command),
+        CommandKind::Cancel(command) => TransactChange::Cancel(command),
+        CommandKind::Reschedule(command) => TransactChange::Reschedule(command),
+        CommandKind::RunNow(command) => TransactChange::RunNow(command),
         other => panic!("{other:?} is no operation"),
     };
     let operations = commands.into_iter().map(|kind| Operation { change: Some(change(kind)) }).collect();
     Transact { operations, request_id: Bytes::new() }
 }
 
-pub fn token(counter: u64) -> Option<Token> {
-    Some(Token { epoch: 1, term: 1, counter })
+pub fn token(counter: u64) -> Option<FencingToken> {
+    Some(FencingToken { epoch: 1, term: 1, counter })
 }
 
 pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<DeliveryRef> {
@@ -104,22 +104,26 @@ pub fn report(id: &str, generation: Generation, attempt: u32) -> Option<Delivery
     })
 }
 
-pub fn complete(id: &str, generation: Generation, attempt: u32) -> Kind {
-    Kind::Complete(Complete { delivery: report(id, generation, attempt), ..Complete::default() })
+pub fn complete(id: &str, generation: Generation, attempt: u32) -> CommandKind {
+    CommandKind::Complete(Complete { delivery: report(id, generation, attempt), ..Complete::default() })
 }
 
-pub fn retry(id: &str, generation: Generation, attempt: u32) -> Kind {
-    Kind::Retry(Retry { delivery: report(id, generation, attempt), error: "no answer".into(), ..Retry::default() })
+pub fn retry(id: &str, generation: Generation, attempt: u32) -> CommandKind {
+    CommandKind::Retry(Retry {
+        delivery: report(id, generation, attempt),
+        error: "no answer".into(),
+        ..Retry::default()
+    })
 }
 
 /// Returns a run of successes by one executor.
-pub fn run(lane: u32, positions: &[Position]) -> Kind {
+pub fn run(lane: u32, positions: &[Position]) -> CommandKind {
     let mut command = CompleteRun {
         lane,
         executors: vec!["e1".into()],
         executor_counts: vec![positions.len() as u32],
         token: token(100),
-        counter_deltas: vec![1; positions.len().saturating_sub(1)],
+        token_counter_deltas: vec![1; positions.len().saturating_sub(1)],
         ..CompleteRun::default()
     };
     let (mut due, mut generation) = (0, 0i64);
@@ -128,7 +132,7 @@ pub fn run(lane: u32, positions: &[Position]) -> Kind {
         command.generation_deltas.push(position.generation.number() as i64 - generation);
         (due, generation) = (position.due.as_millis(), position.generation.number() as i64);
     }
-    Kind::CompleteRun(command)
+    CommandKind::CompleteRun(command)
 }
 
 pub fn at(due: u64, generation: Generation) -> Position {
@@ -147,7 +151,9 @@ pub fn request(number: u8, time: u64) -> Bytes {
 pub fn receipt(reply: &Reply) -> &Receipt {
     match reply {
         Reply::Scheduled { receipt, .. } | Reply::Moved(receipt) | Reply::Ended(receipt) => receipt,
-        Reply::Existed { receipt, .. } | Reply::Decided(receipt) | Reply::AlreadyDecided(receipt) => receipt,
+        Reply::KeptOrReplaced { receipt, .. } | Reply::OutcomeDecided(receipt) | Reply::AlreadyDecided(receipt) => {
+            receipt
+        }
         Reply::Refused(Refusal::AlreadyExists(receipt) | Refusal::AlreadyFired(receipt)) => receipt,
         Reply::Refused(Refusal::AlreadyEnded(receipt) | Refusal::NotDeadLettered(receipt)) => receipt,
         other => panic!("no receipt in {other:?}"),

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::keys;
 use scheduler::lane::Generation;
 use scheduler::memory::MemoryStore;
@@ -32,7 +32,7 @@ impl Read for Counting<'_> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         self.store.scan(from, to, &mut |key, value| {
-            self.runs.set(self.runs.get() + usize::from(keys::run_fields(key).is_some()));
+            self.runs.set(self.runs.get() + usize::from(keys::decode_run_key(key).is_some()));
             visit(key, value)
         })
     }
@@ -44,7 +44,7 @@ impl Read for Counting<'_> {
 fn a_burst_that_is_worked_on_is_found_at_once() {
     let mut replica = Partition::default();
     let ids: Vec<String> = (0..2_000).map(|number| format!("id-{number}")).collect();
-    replica.at(1_000, ids.iter().map(|id| Kind::Schedule(schedule(id, 5_000))).collect());
+    replica.at(1_000, ids.iter().map(|id| CommandKind::Schedule(schedule(id, 5_000))).collect());
     replica.at(5_000, vec![]);
     let done: Vec<_> = (0..1_000).map(|place| at(5_000, Generation::new(1, 2 * place))).collect();
     replica.one(6_000, run(normal().number(), &done));

@@ -6,12 +6,12 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
-use scheduler::command::{Drop, Fail, Kind, Label, RaiseFloor, Schedule, SetTopic, TopicSettings};
+use scheduler::command::{CommandKind, Drop, Fail, Label, RaiseFloor, Schedule, SetTopic, TopicSettings};
 use scheduler::lane::{Class, LaneId};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, DeadLetterFilter, ListQuery, Total, TriggerView};
 use scheduler::record::default_topic_settings;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
@@ -19,8 +19,13 @@ use crate::machine::harness::{NAMESPACE, Partition, cancel, complete, report, re
 
 const TOPICS: [&str; 3] = ["mail", "push", "paused"];
 const ERRORS: [&str; 3] = ["HTTP 503 for order 123456", "HTTP 503 for order 7", "HTTP 404"];
-const STATES: [Outcome; 5] =
-    [Outcome::Scheduled, Outcome::Fired, Outcome::Completed, Outcome::Cancelled, Outcome::DeadLettered];
+const STATES: [TriggerStatus; 5] = [
+    TriggerStatus::Scheduled,
+    TriggerStatus::Fired,
+    TriggerStatus::Completed,
+    TriggerStatus::Cancelled,
+    TriggerStatus::DeadLettered,
+];
 /// Times around the last entry, at 100 s, and around whole minutes. They are few, so that many triggers share one.
 const TIMES: [u64; 9] = [1_000, 1_001, 60_000, 100_000, 100_001, 120_000, 179_999, 180_000, 400_000];
 
@@ -34,7 +39,7 @@ fn partition(triggers: &[(usize, u32, usize, bool, usize)]) -> Partition {
     for (entry, triggers) in triggers.chunks(16).enumerate() {
         let commands = triggers.iter().enumerate().map(|(place, &(topic, priority, due, has_label, _))| {
             let (topic, labels) = (TOPICS[topic].into(), Vec::from_iter(has_label.then(label)));
-            Kind::Schedule(Schedule {
+            CommandKind::Schedule(Schedule {
                 topic,
                 priority,
                 labels,
@@ -45,19 +50,22 @@ fn partition(triggers: &[(usize, u32, usize, bool, usize)]) -> Partition {
     }
     let settings = Some(TopicSettings { paused: true, ..default_topic_settings() });
     let pause = SetTopic { namespace: NAMESPACE.into(), topic: "paused".into(), version: 1, settings };
-    partition.at(1_000, vec![Kind::SetTopic(pause)]);
+    partition.at(1_000, vec![CommandKind::SetTopic(pause)]);
     for (number, &(.., fate)) in triggers.iter().enumerate() {
         let id = format!("t{number}");
         let view = partition.get(&id).unwrap();
-        let fail = Kind::Fail(Fail { delivery: report(&id, view.generation, 1), error: ERRORS[number % 3].into() });
+        let fail =
+            CommandKind::Fail(Fail { delivery: report(&id, view.generation, 1), error: ERRORS[number % 3].into() });
         let commands = match fate {
             0 => vec![cancel(&id)],
-            _ if view.state != Outcome::Fired && view.topic == "paused" || view.due.as_millis() > 60_000 => continue,
+            _ if view.state != TriggerStatus::Fired && view.topic == "paused" || view.due.as_millis() > 60_000 => {
+                continue;
+            }
             1 | 2 => vec![run(view.lane.number(), &[view.position])],
             3 => vec![complete(&id, view.generation, 1)],
             4 => vec![retry(&id, view.generation, 1)],
             5 | 6 => vec![fail],
-            7 => vec![fail, Kind::Drop(Drop { namespace: NAMESPACE.into(), id, ..Drop::default() })],
+            7 => vec![fail, CommandKind::Drop(Drop { namespace: NAMESPACE.into(), id, ..Drop::default() })],
             _ => continue,
         };
         partition.at(if number < triggers.len() / 2 { 60_000 } else { 100_000 }, commands);
@@ -86,7 +94,7 @@ fn query() -> impl Strategy<Value = ListQuery> {
                 due_from,
                 due_to,
                 labels,
-                dead_letters,
+                dead_letter_filter: dead_letters,
                 limit,
                 ..ListQuery::default()
             }
@@ -172,30 +180,31 @@ impl Read for Counted<'_> {
 #[test]
 fn a_page_and_its_total_read_few_rows_of_a_large_partition() {
     let mut partition = Partition::default();
-    let batch =
-        |name: &str, due| (0..1_000).map(|number| Kind::Schedule(schedule(&format!("{name}{number}"), due))).collect();
+    let batch = |name: &str, due| {
+        (0..1_000).map(|number| CommandKind::Schedule(schedule(&format!("{name}{number}"), due))).collect()
+    };
     for (name, due) in [("done", 1_000), ("dead", 2_000), ("cancelled", 5_000), ("next", 600_000), ("later", 600_000)] {
         partition.at(1, batch(name, due));
     }
     partition.at(1, (0..1_000).map(|number| cancel(&format!("cancelled{number}"))).collect());
     for number in 0..1_000 {
         let [done, dead] = ["done", "dead"].map(|name| partition.get(&format!("{name}{number}")).unwrap());
-        let fail = Kind::Fail(Fail { delivery: report(&dead.id, dead.generation, 1), error: "no".into() });
+        let fail = CommandKind::Fail(Fail { delivery: report(&dead.id, dead.generation, 1), error: "no".into() });
         partition.at(2_000 + number, vec![run(done.lane.number(), &[done.position]), fail]);
     }
     let lane = partition.get("done0").unwrap().lane.number();
-    partition.at(4_000, vec![Kind::RaiseFloor(RaiseFloor { lane, due: 1_001, generation: 0 })]);
+    partition.at(4_000, vec![CommandKind::RaiseFloor(RaiseFloor { lane, due: 1_001, generation: 0 })]);
 
     let all = ListQuery { namespace: NAMESPACE.into(), limit: 20, ..ListQuery::default() };
-    let open = ListQuery { states: vec![Outcome::Scheduled, Outcome::Fired], ..all.clone() };
+    let open = ListQuery { states: vec![TriggerStatus::Scheduled, TriggerStatus::Fired], ..all.clone() };
     let minute = ListQuery { due_from: Some(Timestamp::from_millis(600_000)), ..open.clone() };
     let died = DeadLetterFilter { died_from: Some(Timestamp::from_millis(2_990)), ..DeadLetterFilter::default() };
     for (query, first, count) in [
-        (ListQuery { states: vec![Outcome::Scheduled], ..all.clone() }, "next0", 2_000),
+        (ListQuery { states: vec![TriggerStatus::Scheduled], ..all.clone() }, "next0", 2_000),
         (open, "next0", 2_000),
         (minute, "next0", 2_000),
-        (ListQuery { dead_letters: Some(DeadLetterFilter::default()), ..all.clone() }, "dead0", 1_000),
-        (ListQuery { dead_letters: Some(died), ..all }, "dead990", 10),
+        (ListQuery { dead_letter_filter: Some(DeadLetterFilter::default()), ..all.clone() }, "dead0", 1_000),
+        (ListQuery { dead_letter_filter: Some(died), ..all }, "dead990", 10),
     ] {
         let store = Counted(&partition.store, Cell::new(0));
         assert_eq!(read::list_by_time(&store, &query, None, 10_000).unwrap().items[0].id, first);

@@ -2,14 +2,14 @@
 
 use scheduler::command::*;
 use scheduler::record::default_topic_settings;
-use scheduler::reply::Outcome::{self, DeadLettered, Fired, Scheduled};
 use scheduler::reply::Reply;
+use scheduler::reply::TriggerStatus::{self, DeadLettered, Fired, Scheduled};
 use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_3};
 
 use crate::machine::harness::{NAMESPACE, Partition, entry_at_level, retry, schedule};
 
-fn namespace(name: &str, version: u64, paused: bool) -> Kind {
-    Kind::SetNamespace(SetNamespace {
+fn namespace(name: &str, version: u64, paused: bool) -> CommandKind {
+    CommandKind::SetNamespace(SetNamespace {
         namespace: name.into(),
         version,
         pause: paused.then(Pause::default),
@@ -17,13 +17,18 @@ fn namespace(name: &str, version: u64, paused: bool) -> Kind {
     })
 }
 
-fn topic(name: &str, version: u64, paused: bool) -> Kind {
+fn topic(name: &str, version: u64, paused: bool) -> CommandKind {
     let settings =
         TopicSettings { paused, pause: paused.then(Pause::default), lateness_target_ms: 5, ..default_topic_settings() };
-    Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: name.into(), version, settings: Some(settings) })
+    CommandKind::SetTopic(SetTopic {
+        namespace: NAMESPACE.into(),
+        topic: name.into(),
+        version,
+        settings: Some(settings),
+    })
 }
 
-fn states<const N: usize>(replica: &Partition, ids: [&str; N]) -> [Outcome; N] {
+fn states<const N: usize>(replica: &Partition, ids: [&str; N]) -> [TriggerStatus; N] {
     scheduler::verify::check_rows(&replica.store, &mut |problem| panic!("{problem:?}")).unwrap();
     ids.map(|id| replica.get(id).unwrap().state)
 }
@@ -33,7 +38,8 @@ fn a_trigger_fires_when_the_last_of_its_pauses_ends() {
     let topics = ["old", "new", "paused", "bosingak.internal", "operator.alert"];
     let mut replica = Partition::default();
     replica.at(1_000, vec![topic("old", 1, false), topic("paused", 1, true), namespace("*", 2, true)]);
-    replica.at(2_000, topics.map(|id| Kind::Schedule(Schedule { topic: id.into(), ..schedule(id, 2_000) })).into());
+    replica
+        .at(2_000, topics.map(|id| CommandKind::Schedule(Schedule { topic: id.into(), ..schedule(id, 2_000) })).into());
     let held = [Scheduled, Scheduled, Scheduled, Fired, Fired];
     let steps = [
         (namespace("*", 1, false), held),
@@ -57,15 +63,15 @@ fn skip_takes_the_due_triggers_of_a_paused_topic() {
     let ids = ["fired", "retrying", "held", "future"];
     let mut replica = Partition::default();
     for (id, due) in ids.into_iter().zip([1_000, 1_000, 4_000, 9_000]) {
-        replica.one(1_000, Kind::Schedule(schedule(id, due)));
+        replica.one(1_000, CommandKind::Schedule(schedule(id, due)));
     }
     replica.one(1_500, retry("retrying", replica.get("retrying").unwrap().generation, 1));
     let skips = ids.map(|id| {
         let generation = replica.get(id).unwrap().generation.number();
-        Kind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation })
+        CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation })
     });
     replica.at(2_000, skips.to_vec());
-    assert_eq!(states(&replica, ids), [Fired, Outcome::Retrying, Scheduled, Scheduled]);
+    assert_eq!(states(&replica, ids), [Fired, TriggerStatus::Retrying, Scheduled, Scheduled]);
     replica.one(3_000, namespace(NAMESPACE, 1, true));
     replica.at(5_000, skips.to_vec());
     assert_eq!(states(&replica, ids), [DeadLettered, DeadLettered, DeadLettered, Scheduled]);
@@ -88,15 +94,21 @@ fn stamped(topic: &str, stamp: u64) -> SetPause {
 }
 
 /// Returns a version of the settings that contains this pause or resume.
-fn versioned(pause: &SetPause, version: u64) -> Kind {
+fn versioned(pause: &SetPause, version: u64) -> CommandKind {
     let SetPause { namespace, topic, stamp, .. } = pause.clone();
     if topic.is_empty() {
         let pause = pause.pause.clone();
-        return Kind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp: stamp });
+        return CommandKind::SetNamespace(SetNamespace {
+            namespace,
+            version,
+            pause,
+            settings: None,
+            pause_stamp: stamp,
+        });
     }
     let mut settings = TopicSettings { lateness_target_ms: version, ..default_topic_settings() };
     pause.apply_if_newer(&mut settings);
-    Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
+    CommandKind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
 }
 
 #[test]
@@ -104,26 +116,26 @@ fn the_highest_stamp_decides_a_pause_and_the_highest_version_all_other_settings(
     for name in ["mail", ""] {
         let mut replica = Partition::default();
         let steps = [
-            (Kind::SetPause(stamped(name, 11)), Scheduled),
+            (CommandKind::SetPause(stamped(name, 11)), Scheduled),
             (versioned(&stamped(name, 4), 1), Scheduled),
-            (Kind::SetPause(stamped(name, 10)), Scheduled),
+            (CommandKind::SetPause(stamped(name, 10)), Scheduled),
             (versioned(&stamped(name, 12), 2), Fired),
-            (Kind::SetPause(stamped(name, 11)), Fired),
-            (Kind::SetPause(stamped(name, 15)), Scheduled),
-            (Kind::SetPause(stamped(name, 16)), Fired),
+            (CommandKind::SetPause(stamped(name, 11)), Fired),
+            (CommandKind::SetPause(stamped(name, 15)), Scheduled),
+            (CommandKind::SetPause(stamped(name, 16)), Fired),
             (versioned(&stamped(name, 15), 3), Fired),
         ];
         for (time, (command, expected)) in (1_000..).step_by(10).zip(steps) {
             replica = Partition::of(replica.store);
             assert_eq!(replica.one(time, command.clone()), Reply::Done);
             let id = time.to_string();
-            replica.one(time + 1, Kind::Schedule(Schedule { topic: "mail".into(), ..schedule(&id, time + 2) }));
+            replica.one(time + 1, CommandKind::Schedule(Schedule { topic: "mail".into(), ..schedule(&id, time + 2) }));
             replica.at(time + 3, Vec::new());
             assert_eq!(states(&replica, [&id]), [expected], "{command:?}");
         }
         let topic = replica.machine.topics().find(NAMESPACE, "mail").unwrap();
         let version = if name.is_empty() { 0 } else { 3 };
-        assert_eq!((topic.version, topic.settings.lateness_target_ms), (version, version));
+        assert_eq!((topic.settings_version, topic.settings.lateness_target_ms), (version, version));
     }
 }
 
@@ -135,6 +147,6 @@ fn below_level_4_rows_have_no_stamps() {
     let topic = &replica.machine.topics().find(NAMESPACE, "mail").unwrap().settings;
     let row = scheduler::read::namespace(&replica.store, NAMESPACE).unwrap();
     assert_eq!((topic.paused, topic.pause_stamp, row.pause.is_some(), row.pause_stamp), (true, 0, true, 0));
-    let resume = vec![Kind::SetPause(stamped("mail", 12))];
+    let resume = vec![CommandKind::SetPause(stamped("mail", 12))];
     assert!(replica.apply_bytes(2, entry_at_level(LEVEL_0_3, 1_000, resume)).is_err());
 }

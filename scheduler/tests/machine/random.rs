@@ -11,7 +11,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::read;
 use scheduler::record::retention;
-use scheduler::reply::{Effect, Outcome, Reply};
+use scheduler::reply::{Effect, Reply, TriggerStatus};
 use scheduler::time::{Delay, Timestamp};
 
 use crate::machine::agreement::same_as;
@@ -105,7 +105,7 @@ fn config() -> ProptestConfig {
 }
 
 /// Turns an abstract command into a real one.
-fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
+fn resolve(op: &Op, model: &Model, time: u64) -> CommandKind {
     let id = |number: &u8| format!("id-{number}");
     let generation =
         |number: &u8| model.ids.get(&id(number)).map_or(Generation::new(1, 0), |trigger| trigger.generation);
@@ -125,38 +125,42 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         let mut all: Vec<Position> =
             positions(number, lane).into_iter().flat_map(|position| [position, position.next()]).collect();
         all.push(Position { due: Timestamp::from_millis(time), generation: Generation::new(0, 0) });
-        all.push(Position::end_of(Timestamp::from_millis(time.saturating_sub(1))));
+        all.push(Position::last_possible_at(Timestamp::from_millis(time.saturating_sub(1))));
         all[(pick % all.len() as u64) as usize]
     };
     match op {
-        Op::Schedule { id: number, topic, class, when, fingerprint, skip, if_exists } => Kind::Schedule(Schedule {
-            if_exists: (*if_exists).into(),
-            topic: name(*topic),
-            priority: *class,
-            when: Some(*when),
-            fingerprint: *fingerprint,
-            labels: if *fingerprint == 1 { Vec::new() } else { labels(&fingerprint.to_string()) },
-            skip_when_later_ms: if *skip { 1_000 } else { 0 },
-            ..schedule(&id(number), 0)
-        }),
-        Op::Transact(ops) => Kind::Transact(transact(ops.iter().map(|op| resolve(op, model, time)))),
+        Op::Schedule { id: number, topic, class, when, fingerprint, skip, if_exists } => {
+            CommandKind::Schedule(Schedule {
+                if_exists: (*if_exists).into(),
+                topic: name(*topic),
+                priority: *class,
+                when: Some(*when),
+                fingerprint: *fingerprint,
+                labels: if *fingerprint == 1 { Vec::new() } else { labels(&fingerprint.to_string()) },
+                skip_when_later_ms: if *skip { 1_000 } else { 0 },
+                ..schedule(&id(number), 0)
+            })
+        }
+        Op::Transact(ops) => CommandKind::Transact(transact(ops.iter().map(|op| resolve(op, model, time)))),
         Op::Cancel(number, expect) => {
             let expected_generation = if *expect { generation(number).number() } else { 0 };
             match cancel(&id(number)) {
-                Kind::Cancel(command) => Kind::Cancel(Cancel { expected_generation, ..command }),
+                CommandKind::Cancel(command) => CommandKind::Cancel(Cancel { expected_generation, ..command }),
                 other => other,
             }
         }
-        Op::Reschedule(number, when) => Kind::Reschedule(Reschedule {
+        Op::Reschedule(number, when) => CommandKind::Reschedule(Reschedule {
             namespace: namespace(),
             id: id(number),
             when: Some(*when),
             ..Reschedule::default()
         }),
-        Op::RunNow(number) => Kind::RunNow(RunNow { namespace: namespace(), id: id(number), ..RunNow::default() }),
-        Op::Abort(number) => Kind::Abort(Abort { namespace: namespace(), id: id(number), ..Abort::default() }),
+        Op::RunNow(number) => {
+            CommandKind::RunNow(RunNow { namespace: namespace(), id: id(number), ..RunNow::default() })
+        }
+        Op::Abort(number) => CommandKind::Abort(Abort { namespace: namespace(), id: id(number), ..Abort::default() }),
         Op::RetryNow(number) => {
-            Kind::RetryNow(RetryNow { namespace: namespace(), id: id(number), ..RetryNow::default() })
+            CommandKind::RetryNow(RetryNow { namespace: namespace(), id: id(number), ..RetryNow::default() })
         }
         Op::Complete(number, attempt, stale) => {
             let generation = if *stale { Generation::new(1, 0) } else { generation(number) };
@@ -164,12 +168,14 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         }
         Op::Retry(number, attempt) => retry(&id(number), generation(number), *attempt),
         Op::Fail(number, attempt) => match retry(&id(number), generation(number), *attempt) {
-            Kind::Retry(command) => Kind::Fail(Fail { delivery: command.delivery, error: command.error }),
+            CommandKind::Retry(command) => CommandKind::Fail(Fail { delivery: command.delivery, error: command.error }),
             other => other,
         },
-        Op::SkipLate(number) => {
-            Kind::SkipLate(SkipLate { namespace: namespace(), id: id(number), generation: generation(number).number() })
-        }
+        Op::SkipLate(number) => CommandKind::SkipLate(SkipLate {
+            namespace: namespace(),
+            id: id(number),
+            generation: generation(number).number(),
+        }),
         Op::Run { topic, class, pick } => {
             let (number, lane) = lane(*topic, *class);
             let all = positions(number, lane);
@@ -184,7 +190,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         Op::Floor { topic, class, pick } => {
             let (number, lane) = lane(*topic, (*class).into());
             let position = pick_one(number, lane, *pick);
-            Kind::RaiseFloor(RaiseFloor {
+            CommandKind::RaiseFloor(RaiseFloor {
                 lane: lane.number(),
                 due: position.due.as_millis(),
                 generation: position.generation.number(),
@@ -193,7 +199,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         Op::Clear { topic, class, from, pick } => {
             let (number, lane) = lane(*topic, (*class).into());
             let (from, to) = (pick_one(number, lane, *from), pick_one(number, lane, *pick));
-            Kind::ClearCompleted(ClearCompleted {
+            CommandKind::ClearCompleted(ClearCompleted {
                 lane: lane.number(),
                 from_due: from.due.as_millis(),
                 from_generation: from.generation.number(),
@@ -205,7 +211,7 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
         Op::Release { topic, class, pick } => {
             let (number, lane) = lane(*topic, (*class).into());
             let position = pick_one(number, lane, *pick);
-            Kind::Release(Release {
+            CommandKind::Release(Release {
                 lane: lane.number(),
                 due: position.due.as_millis(),
                 generation: position.generation.number(),
@@ -235,15 +241,27 @@ fn resolve(op: &Op, model: &Model, time: u64) -> Kind {
                 retention_ms: if *long { 100_000 } else { 2_000 },
             };
             let version = (found + version).saturating_sub(1).max(1);
-            Kind::SetTopic(SetTopic { namespace: namespace(), topic: name(*topic), version, settings: Some(settings) })
+            CommandKind::SetTopic(SetTopic {
+                namespace: namespace(),
+                topic: name(*topic),
+                version,
+                settings: Some(settings),
+            })
         }
         Op::DeleteTopic { topic, version } => {
             let found = model.topics.iter().find(|(own, _)| *own == name(*topic)).map_or(0, |(_, topic)| topic.version);
             let version = (found + version).saturating_sub(1);
-            Kind::DeleteTopic(DeleteTopic { namespace: namespace(), topic: name(*topic), version, pause_stamp: 0 })
+            CommandKind::DeleteTopic(DeleteTopic {
+                namespace: namespace(),
+                topic: name(*topic),
+                version,
+                pause_stamp: 0,
+            })
         }
-        Op::Requeue(number) => Kind::Requeue(Requeue { namespace: namespace(), id: id(number), ..Requeue::default() }),
-        Op::Drop(number) => Kind::Drop(Drop { namespace: namespace(), id: id(number), ..Drop::default() }),
+        Op::Requeue(number) => {
+            CommandKind::Requeue(Requeue { namespace: namespace(), id: id(number), ..Requeue::default() })
+        }
+        Op::Drop(number) => CommandKind::Drop(Drop { namespace: namespace(), id: id(number), ..Drop::default() }),
     }
 }
 
@@ -254,7 +272,7 @@ fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
     let mut entries = Vec::new();
     for (step, ops) in log {
         time += step;
-        let commands: Vec<Kind> = ops.iter().map(|op| resolve(op, &model, time)).collect();
+        let commands: Vec<CommandKind> = ops.iter().map(|op| resolve(op, &model, time)).collect();
         let replies = model.entry(time, &commands);
         entries.push((entry(time, commands), replies, model.clone()));
     }
@@ -264,7 +282,7 @@ fn written(log: &[(u64, Vec<Op>)]) -> Vec<(Bytes, Vec<Reply>, Model)> {
 proptest! {
     #![proptest_config(config())]
 
-    /// Fails if `FireRecordReader::firing_of` does not raise the index to that of the generation, if
+    /// Fails if `FireRecordReader::entry_that_fired` does not raise the index to that of the generation, if
     /// `LaneMarks::has_fired` compares with `<` instead of `<=`, or if `remove_trigger_row` always decrements the
     /// minute counter.
     #[test]
@@ -409,7 +427,7 @@ proptest! {
         }
         for lane in 0..40 {
             if let Some(lane) = LaneId::from_number(lane) {
-                read::due_rows(&replica.store, lane, Position::MIN, Position::end_of(Timestamp::MAX), 10, 100).unwrap();
+                read::fired_unfinished_rows(&replica.store, lane, Position::MIN, Position::last_possible_at(Timestamp::MAX), 10, 100).unwrap();
             }
         }
     }
@@ -436,7 +454,7 @@ fn number() -> impl Strategy<Value = u64> {
 }
 
 /// Generates commands with arbitrary field values.
-fn wild_command() -> impl Strategy<Value = Kind> {
+fn wild_command() -> impl Strategy<Value = CommandKind> {
     let report = (text(), text(), number(), any::<u32>(), any::<bool>())
         .prop_map(|(namespace, id, generation, attempt, has)| {
             let token = if has { token(generation) } else { None };
@@ -467,7 +485,7 @@ fn wild_command() -> impl Strategy<Value = Kind> {
     };
     prop_oneof![
         (text(), text(), text(), when(), 0u32..6, policy(), number()).prop_map(
-            |(namespace, id, topic, when, priority, retry, skip_when_later_ms)| Kind::Schedule(Schedule {
+            |(namespace, id, topic, when, priority, retry, skip_when_later_ms)| CommandKind::Schedule(Schedule {
                 namespace,
                 id,
                 topic,
@@ -478,11 +496,11 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 ..Schedule::default()
             })
         ),
-        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Cancel(
-            Cancel { namespace, id, expected_generation, request_id: request }
-        )),
+        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
+            CommandKind::Cancel(Cancel { namespace, id, expected_generation, request_id: request })
+        }),
         (text(), text(), number(), request(), when()).prop_map(
-            |(namespace, id, expected_generation, request, when)| Kind::Reschedule(Reschedule {
+            |(namespace, id, expected_generation, request, when)| CommandKind::Reschedule(Reschedule {
                 namespace,
                 id,
                 expected_generation,
@@ -491,27 +509,24 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 ..Reschedule::default()
             })
         ),
-        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::RunNow(
-            RunNow { namespace, id, expected_generation, request_id: request }
+        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
+            CommandKind::RunNow(RunNow { namespace, id, expected_generation, request_id: request })
+        }),
+        (text(), when(), -1i32..4, request()).prop_map(|(id, when, if_exists, request)| CommandKind::Schedule(
+            Schedule { when, if_exists, request_id: request, ..schedule(&id, 0) }
         )),
-        (text(), when(), -1i32..4, request()).prop_map(|(id, when, if_exists, request)| Kind::Schedule(Schedule {
-            when,
-            if_exists,
-            request_id: request,
-            ..schedule(&id, 0)
-        })),
         (proptest::collection::vec((text(), when(), -1i32..4), 0..4), request()).prop_map(|(items, request)| {
             let schedules =
                 items.into_iter().map(|(id, when, if_exists)| Schedule { when, if_exists, ..schedule(&id, 0) });
-            Kind::Transact(Transact { request_id: request, ..transact(schedules.map(Kind::Schedule)) })
+            CommandKind::Transact(Transact { request_id: request, ..transact(schedules.map(CommandKind::Schedule)) })
         }),
-        report.clone().prop_map(|report| Kind::Complete(Complete {
+        report.clone().prop_map(|report| CommandKind::Complete(Complete {
             delivery: report,
             business_command: Bytes::new(),
             output: Default::default()
         })),
-        (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| Kind::Retry(
-            Retry {
+        (report.clone(), number(), any::<bool>()).prop_map(|(report, retry_after_ms, lease_expired)| {
+            CommandKind::Retry(Retry {
                 delivery: report,
                 error: "é".repeat(2_000),
                 retry_after_ms,
@@ -519,29 +534,29 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 snooze: retry_after_ms % 2 == 1,
                 retry_after_is_minimum: retry_after_ms % 3 == 1,
                 no_effect: lease_expired,
-                retry_immediately: retry_after_ms % 5 == 1
-            }
-        )),
-        report.prop_map(|report| Kind::Fail(Fail { delivery: report, error: String::new() })),
+                retry_immediately: retry_after_ms % 5 == 1,
+            })
+        }),
+        report.prop_map(|report| CommandKind::Fail(Fail { delivery: report, error: String::new() })),
         (
             0u32..50,
             proptest::collection::vec((number(), any::<i64>(), any::<i64>(), any::<u32>()), 0..5),
             any::<bool>()
         )
-            .prop_map(|(lane, items, has)| Kind::CompleteRun(CompleteRun {
+            .prop_map(|(lane, items, has)| CommandKind::CompleteRun(CompleteRun {
                 lane,
                 due_deltas: items.iter().map(|item| item.0).collect(),
                 generation_deltas: items.iter().map(|item| item.1).collect(),
                 executors: items.iter().map(|_| "e".to_owned()).collect(),
                 executor_counts: items.iter().map(|item| if has { 1 } else { item.3 }).collect(),
                 token: token(u64::MAX),
-                counter_deltas: items.iter().skip(1).map(|item| item.2).collect(),
+                token_counter_deltas: items.iter().skip(1).map(|item| item.2).collect(),
                 ..CompleteRun::default()
             })),
-        position().prop_map(|(lane, due, generation)| Kind::Release(Release { lane, due, generation })),
-        position().prop_map(|(lane, due, generation)| Kind::RaiseFloor(RaiseFloor { lane, due, generation })),
+        position().prop_map(|(lane, due, generation)| CommandKind::Release(Release { lane, due, generation })),
+        position().prop_map(|(lane, due, generation)| CommandKind::RaiseFloor(RaiseFloor { lane, due, generation })),
         (position(), position()).prop_map(|((lane, from_due, from_generation), (_, due, generation))| {
-            Kind::ClearCompleted(ClearCompleted {
+            CommandKind::ClearCompleted(ClearCompleted {
                 lane,
                 from_due,
                 from_generation,
@@ -550,29 +565,29 @@ fn wild_command() -> impl Strategy<Value = Kind> {
                 consecutive_rows_min: 0,
             })
         }),
-        (text(), text(), number()).prop_map(|(namespace, id, generation)| Kind::SkipLate(SkipLate {
+        (text(), text(), number()).prop_map(|(namespace, id, generation)| CommandKind::SkipLate(SkipLate {
             namespace,
             id,
             generation
         })),
         (text(), text(), number(), policy(), number(), number()).prop_map(
-            |(namespace, topic, version, retry, lease_ms, retention_ms)| Kind::SetTopic(SetTopic {
+            |(namespace, topic, version, retry, lease_ms, retention_ms)| CommandKind::SetTopic(SetTopic {
                 namespace,
                 topic,
                 version,
                 settings: Some(TopicSettings { lease_ms, retry, retention_ms, ..TopicSettings::default() })
             })
         ),
-        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Requeue(
-            Requeue { namespace, id, expected_generation, request_id: request }
-        )),
-        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| Kind::Drop(
-            Drop { namespace, id, expected_generation, request_id: request }
-        )),
-        (text(), text(), number(), number()).prop_map(|(namespace, topic, version, pause_stamp)| Kind::DeleteTopic(
-            DeleteTopic { namespace, topic, version, pause_stamp }
-        )),
-        (text(), text()).prop_map(|(namespace, body)| Kind::Business(Business { namespace, body: body.into() })),
+        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
+            CommandKind::Requeue(Requeue { namespace, id, expected_generation, request_id: request })
+        }),
+        (text(), text(), number(), request()).prop_map(|(namespace, id, expected_generation, request)| {
+            CommandKind::Drop(Drop { namespace, id, expected_generation, request_id: request })
+        }),
+        (text(), text(), number(), number()).prop_map(|(namespace, topic, version, pause_stamp)| {
+            CommandKind::DeleteTopic(DeleteTopic { namespace, topic, version, pause_stamp })
+        }),
+        (text(), text()).prop_map(|(namespace, body)| CommandKind::Business(Business { namespace, body: body.into() })),
     ]
 }
 
@@ -584,7 +599,7 @@ fn wild_entry() -> impl Strategy<Value = Bytes> {
 #[test]
 fn the_model_fires_and_ends() {
     let mut model = Model::default();
-    model.entry(1_000, &[Kind::Schedule(schedule("id-1", 2_000))]);
+    model.entry(1_000, &[CommandKind::Schedule(schedule("id-1", 2_000))]);
     model.entry(2_000, &[]);
-    assert_eq!(model.get("id-1").map(|trigger| trigger.receipt().outcome), Some(Outcome::Fired));
+    assert_eq!(model.get("id-1").map(|trigger| trigger.receipt().outcome), Some(TriggerStatus::Fired));
 }

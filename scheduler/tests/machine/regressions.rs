@@ -9,7 +9,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::read;
 use scheduler::record::retention;
-use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::reply::{Refusal, Reply, TriggerStatus};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::{LEVEL_0_1, LEVEL_0_2};
@@ -30,17 +30,22 @@ fn settings(paused: bool, retention_ms: u64) -> TopicSettings {
     TopicSettings { paused, lease_ms: 30_000, retry: Some(retry), retention_ms, ..TopicSettings::default() }
 }
 
-fn set_topic(version: u64, settings: TopicSettings) -> Kind {
-    Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "mail".into(), version, settings: Some(settings) })
+fn set_topic(version: u64, settings: TopicSettings) -> CommandKind {
+    CommandKind::SetTopic(SetTopic {
+        namespace: NAMESPACE.into(),
+        topic: "mail".into(),
+        version,
+        settings: Some(settings),
+    })
 }
 
 pub fn normal() -> LaneId {
     LaneId::new(TopicId(0), Class::Normal)
 }
 
-fn floor(position: Position) -> Kind {
+fn floor(position: Position) -> CommandKind {
     let (due, generation) = (position.due.as_millis(), position.generation.number());
-    Kind::RaiseFloor(RaiseFloor { lane: normal().number(), due, generation })
+    CommandKind::RaiseFloor(RaiseFloor { lane: normal().number(), due, generation })
 }
 
 /// A requeue creates a new generation, and a report about the old one changes nothing.
@@ -49,11 +54,11 @@ fn floor(position: Position) -> Kind {
 #[test]
 fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     let mut replica = Partition::default();
-    let first = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
+    let first = receipt(&replica.one(1_000, CommandKind::Schedule(schedule("a", 1_000)))).generation;
     // The first generation is delivered and dead-lettered, and then requeued.
-    let fail = Kind::Fail(Fail { delivery: report("a", first, 1), error: "refused".into() });
+    let fail = CommandKind::Fail(Fail { delivery: report("a", first, 1), error: "refused".into() });
     replica.one(2_000, fail);
-    let requeue = Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "a".into(), ..Requeue::default() });
+    let requeue = CommandKind::Requeue(Requeue { namespace: NAMESPACE.into(), id: "a".into(), ..Requeue::default() });
     let second = receipt(&replica.one(3_000, requeue)).generation;
     assert_ne!(first, second);
     let before = replica.get("a");
@@ -61,8 +66,8 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     assert_eq!(replica.get("a"), before);
 
     // Likewise, the old generation of a rescheduled trigger never completes.
-    let first = receipt(&replica.one(5_000, Kind::Schedule(schedule("b", 9_000)))).generation;
-    let moved = Kind::Reschedule(Reschedule {
+    let first = receipt(&replica.one(5_000, CommandKind::Schedule(schedule("b", 9_000)))).generation;
+    let moved = CommandKind::Reschedule(Reschedule {
         namespace: NAMESPACE.into(),
         id: "b".into(),
         when: Some(When::At(6_000)),
@@ -70,7 +75,7 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
     });
     replica.one(5_500, moved);
     assert_eq!(replica.one(9_500, complete("b", first, 1)), Reply::Superseded);
-    assert_eq!(replica.get("b").unwrap().state, Outcome::Fired);
+    assert_eq!(replica.get("b").unwrap().state, TriggerStatus::Fired);
 }
 
 /// Only a report about the current attempt can fail a trigger.
@@ -79,17 +84,17 @@ fn late_completion_of_occurrence_1_after_the_id_was_rescheduled() {
 #[test]
 fn late_retry_beside_a_newer_attempt() {
     let mut replica = Partition::default();
-    let generation = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
+    let generation = receipt(&replica.one(1_000, CommandKind::Schedule(schedule("a", 1_000)))).generation;
     let mut expired = Retry { delivery: report("a", generation, 1), lease_expired: true, ..Retry::default() };
-    assert!(matches!(replica.one(31_000, Kind::Retry(expired.clone())), Reply::Decided(_)));
+    assert!(matches!(replica.one(31_000, CommandKind::Retry(expired.clone())), Reply::OutcomeDecided(_)));
     // The second attempt is in flight when the first executor finally reports, with its own token.
     let due = replica.get("a").unwrap().retry_at.unwrap().as_millis();
     expired.delivery.as_mut().unwrap().token.as_mut().unwrap().counter = 99;
     expired.lease_expired = false;
-    assert_eq!(replica.one(due + 1, Kind::Retry(expired)), Reply::Superseded);
+    assert_eq!(replica.one(due + 1, CommandKind::Retry(expired)), Reply::Superseded);
     assert_eq!(replica.get("a").unwrap().failed_attempts, 1);
     let reply = replica.one(due + 2, retry("a", generation, 2));
-    assert_eq!((receipt(&reply).outcome, receipt(&reply).attempt), (Outcome::Retrying, 2));
+    assert_eq!((receipt(&reply).outcome, receipt(&reply).attempt), (TriggerStatus::Retrying, 2));
 }
 
 /// A trigger that becomes due during a pause has not fired.
@@ -98,14 +103,14 @@ fn late_retry_beside_a_newer_attempt() {
 #[test]
 fn paused_topic_due_triggers_can_still_be_cancelled() {
     let mut replica = Partition::default();
-    replica.at(1_000, vec![Kind::Schedule(schedule("a", 5_000)), Kind::Schedule(schedule("b", 5_000))]);
+    replica.at(1_000, vec![CommandKind::Schedule(schedule("a", 5_000)), CommandKind::Schedule(schedule("b", 5_000))]);
     replica.one(2_000, set_topic(1, settings(true, 60_000)));
     replica.one(6_000, cancel("a"));
-    assert_eq!(replica.get("a").unwrap().state, Outcome::Cancelled);
+    assert_eq!(replica.get("a").unwrap().state, TriggerStatus::Cancelled);
     replica.one(7_000, set_topic(2, settings(false, 60_000)));
     let view = replica.get("b").unwrap();
-    assert_eq!((view.state, view.receipt.fired.unwrap().time), (Outcome::Fired, Timestamp::from_millis(7_000)));
-    assert_eq!(replica.get("a").unwrap().state, Outcome::Cancelled);
+    assert_eq!((view.state, view.receipt.fired.unwrap().time), (TriggerStatus::Fired, Timestamp::from_millis(7_000)));
+    assert_eq!(replica.get("a").unwrap().state, TriggerStatus::Cancelled);
 }
 
 /// A due time before the watermark becomes the entry's time, so the trigger sorts after every row that was already
@@ -115,16 +120,25 @@ fn paused_topic_due_triggers_can_still_be_cancelled() {
 #[test]
 fn due_behind_the_watermark_fires_at_once_never_skipped() {
     let mut replica = Partition::default();
-    replica.one(1_000, Kind::Schedule(schedule("first", 2_000)));
+    replica.one(1_000, CommandKind::Schedule(schedule("first", 2_000)));
     replica.at(5_000, vec![]);
     let rows = |replica: &Partition, after: Position| {
-        read::due_rows(&replica.store, normal(), after, Position::end_of(Timestamp::MAX), 10, 1 << 20).unwrap().rows
+        read::fired_unfinished_rows(
+            &replica.store,
+            normal(),
+            after,
+            Position::last_possible_at(Timestamp::MAX),
+            10,
+            1 << 20,
+        )
+        .unwrap()
+        .rows
     };
     let cursor = rows(&replica, Position::MIN).last().unwrap().position;
-    replica.one(6_000, Kind::Schedule(schedule("late", 1_500)));
+    replica.one(6_000, CommandKind::Schedule(schedule("late", 1_500)));
     let found = rows(&replica, cursor);
     assert_eq!(found.iter().map(|row| row.id.as_str()).collect::<Vec<_>>(), ["late"]);
-    assert_eq!(found[0].fired.time, Timestamp::from_millis(6_000));
+    assert_eq!(found[0].firing_entry.time, Timestamp::from_millis(6_000));
     assert_eq!(replica.get("late").unwrap().requested_due, Some(Timestamp::from_millis(1_500)));
 }
 
@@ -136,36 +150,36 @@ fn due_behind_the_watermark_fires_at_once_never_skipped() {
 fn cancel_and_fire_in_the_same_millisecond() {
     for (time, fired) in [(4_999, false), (5_000, true), (5_001, true)] {
         let mut replica = Partition::default();
-        replica.one(1_000, Kind::Schedule(schedule("a", 5_000)));
+        replica.one(1_000, CommandKind::Schedule(schedule("a", 5_000)));
         let reply = replica.one(time, cancel("a"));
         assert_eq!(matches!(reply, Reply::Refused(Refusal::AlreadyFired(_))), fired, "at {time}: {reply:?}");
         assert_eq!(receipt(&reply).fired.is_some(), fired);
         // The reply stays true later.
         replica.at(9_000, vec![]);
         let state = replica.get("a").unwrap().state;
-        assert_eq!(state, if fired { Outcome::Fired } else { Outcome::Cancelled });
+        assert_eq!(state, if fired { TriggerStatus::Fired } else { TriggerStatus::Cancelled });
     }
 }
 
 /// When an id is reused, all replicas reply alike: one that compacted, one that did not, and one that crashed after
 /// compacting and lost its unflushed writes.
 ///
-/// Fails if `retention::marks` uses the floor instead of `forgotten`, or if `first_attempt_state` compares with the
-/// floor before it looks for a run.
+/// Fails if `retention::read_marks` uses the floor instead of `forgotten`, or if `first_attempt_state` compares with
+/// the floor before it looks for a run.
 #[test]
 fn id_reused_after_retention_same_answer_on_every_replica() {
     let first = schedule("a", 1_000);
     let again = Schedule { fingerprint: 2, ..schedule("a", 200_000) };
     let log = [
-        (1_000, vec![set_topic(1, settings(false, 5_000)), Kind::Schedule(first)]),
+        (1_000, vec![set_topic(1, settings(false, 5_000)), CommandKind::Schedule(first)]),
         (2_000, vec![run(normal().number(), &[at(1_000, Generation::new(1, 1))])]),
-        (3_000, vec![floor(Position::end_of(Timestamp::from_millis(2_500)))]),
+        (3_000, vec![floor(Position::last_possible_at(Timestamp::from_millis(2_500)))]),
         // The id is visible until 7,000. Different content is rejected just before that time, and accepted at it.
-        (6_999, vec![Kind::Schedule(again.clone())]),
-        (7_000, vec![Kind::Schedule(again.clone()), cancel("a")]),
+        (6_999, vec![CommandKind::Schedule(again.clone())]),
+        (7_000, vec![CommandKind::Schedule(again.clone()), cancel("a")]),
         // The id is swept, and is reused once more after the cancelled trigger's retention.
         (61_000, vec![]),
-        (62_000, vec![Kind::Schedule(Schedule { fingerprint: 3, ..again })]),
+        (62_000, vec![CommandKind::Schedule(Schedule { fingerprint: 3, ..again })]),
     ];
     let everything_droppable = |store: &mut MemoryStore, flushed: &MemoryStore| {
         let drops = retention::compaction_filter(retention::read_marks(flushed).unwrap());
@@ -217,12 +231,12 @@ fn a_compaction_drops_ids_behind_the_forgotten_mark() {
         1_000,
         vec![
             set_topic(1, settings(false, 5_000)),
-            Kind::Schedule(schedule("a", 1_000)),
-            Kind::Schedule(schedule("b", 90_000)),
+            CommandKind::Schedule(schedule("a", 1_000)),
+            CommandKind::Schedule(schedule("b", 90_000)),
         ],
     );
     replica.one(2_000, run(normal().number(), &[at(1_000, Generation::new(1, 1))]));
-    replica.one(3_000, floor(Position::end_of(Timestamp::from_millis(2_500))));
+    replica.one(3_000, floor(Position::last_possible_at(Timestamp::from_millis(2_500))));
     let droppable = |replica: &Partition| {
         let marks = retention::read_marks(&replica.store).unwrap();
         replica.store.rows().iter().filter(|(key, value)| marks.may_drop_row(key, value)).count()
@@ -241,9 +255,9 @@ fn a_compaction_drops_ids_behind_the_forgotten_mark() {
 fn delay_based_schedule_retried_with_the_same_request() {
     let mut replica = Partition::default();
     let request = Schedule { when: Some(When::After(10_000)), ..schedule("a", 0) };
-    let first = replica.one(1_000, Kind::Schedule(request.clone()));
+    let first = replica.one(1_000, CommandKind::Schedule(request.clone()));
     for time in [1_500, 10_999, 11_000, 50_000] {
-        let again = replica.one(time, Kind::Schedule(request.clone()));
+        let again = replica.one(time, CommandKind::Schedule(request.clone()));
         let Reply::Scheduled { receipt: found, replayed: true, .. } = &again else { panic!("{again:?}") };
         assert_eq!(found, receipt(&first));
         assert_eq!(found.due, Timestamp::from_millis(11_000));
@@ -256,7 +270,7 @@ fn delay_based_schedule_retried_with_the_same_request() {
 #[test]
 fn unknown_command_kind_halts_does_not_skip() {
     let mut replica = Partition::default();
-    replica.one(1_000, Kind::Schedule(schedule("a", 5_000)));
+    replica.one(1_000, CommandKind::Schedule(schedule("a", 5_000)));
     // After a known command, append one with the unknown field number 1,000.
     let mut bytes = entry(2_000, vec![cancel("a")]).to_vec();
     bytes.extend_from_slice(&[0x12, 0x03, 0xc2, 0x3e, 0x00]);
@@ -316,12 +330,12 @@ fn rows_of_a_newer_level_are_not_taken_up() {
 #[test]
 fn a_damaged_row_halts() {
     let mut replica = Partition::default();
-    replica.one(1_000, Kind::Schedule(schedule("a", 5_000)));
+    replica.one(1_000, CommandKind::Schedule(schedule("a", 5_000)));
     let ids: Vec<_> = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::ID).cloned().collect();
     replica.store.write(vec![scheduler::store::Write::Put { key: ids[0].clone(), value: vec![9, 9] }]);
     let halt = replica.apply_bytes(2, entry(2_000, vec![cancel("a")])).unwrap_err();
     assert!(halt.reason.contains("id row cannot be read"), "{}", halt.reason);
-    assert!(read::get(&replica.store, NAMESPACE, "a").is_err());
+    assert!(read::get_trigger(&replica.store, NAMESPACE, "a").is_err());
 }
 
 /// The sweep is spread over several entries, and reports when it is unfinished.
@@ -332,7 +346,7 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
     let mut replica = Partition::default();
     replica.one(1_000, set_topic(1, settings(false, 5_000)));
     let ids: Vec<String> = (0..1_000).map(|number| format!("id-{number}")).collect();
-    replica.at(2_000, ids.iter().map(|id| Kind::Schedule(schedule(id, 90_000))).collect());
+    replica.at(2_000, ids.iter().map(|id| CommandKind::Schedule(schedule(id, 90_000))).collect());
     replica.at(3_000, ids.iter().map(|id| cancel(id)).collect());
     let rows = |replica: &Partition| replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::ID).count();
     let mut left = rows(&replica);
@@ -351,7 +365,11 @@ fn the_sweep_does_a_bounded_amount_per_entry() {
     }
     assert_eq!((left, entries), (0, 4));
     assert!(
-        !replica.store.rows().keys().any(|key| [scheduler::keys::EXPIRY, scheduler::keys::HISTORY].contains(&key[0]))
+        !replica
+            .store
+            .rows()
+            .keys()
+            .any(|key| [scheduler::keys::EXPIRY, scheduler::keys::INDIVIDUALLY_ENDED_INDEX].contains(&key[0]))
     );
 }
 
@@ -362,15 +380,16 @@ fn the_sweep_of_runs_continues_where_it_stopped() {
     replica.one(1_000, set_topic(1, settings(false, 5_000)));
     let mut positions = Vec::new();
     for part in 0..3u64 {
-        let commands =
-            (0..2_000).map(|number| Kind::Schedule(schedule(&format!("id-{part}-{number}"), 3_000 + number))).collect();
+        let commands = (0..2_000)
+            .map(|number| CommandKind::Schedule(schedule(&format!("id-{part}-{number}"), 3_000 + number)))
+            .collect();
         let replies = replica.at(2_000, commands);
         positions.extend(replies.iter().map(|reply| at(receipt(reply).due.as_millis(), receipt(reply).generation)));
     }
     positions.sort();
     let reply = replica.one(6_000, run(normal().number(), &positions));
     assert_eq!(reply, Reply::RunDecided { rejected: vec![] });
-    assert_eq!(replica.one(6_001, floor(Position::end_of(Timestamp::from_millis(6_000)))), Reply::Done);
+    assert_eq!(replica.one(6_001, floor(Position::last_possible_at(Timestamp::from_millis(6_000)))), Reply::Done);
     let runs = |replica: &Partition| replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::RUN).count();
     assert_eq!(runs(&replica), 6_000);
     let owed = |replica: &mut Partition| {
@@ -388,7 +407,7 @@ fn the_sweep_of_runs_continues_where_it_stopped() {
 #[test]
 fn a_reopened_machine_goes_on_as_before() {
     let mut replica = Partition::default();
-    let generation = receipt(&replica.one(1_000, Kind::Schedule(schedule("a", 1_000)))).generation;
+    let generation = receipt(&replica.one(1_000, CommandKind::Schedule(schedule("a", 1_000)))).generation;
     replica.one(2_000, retry("a", generation, 1));
     replica.one(2_100, set_topic(4, settings(true, 60_000)));
     let mut again = Partition::of(replica.store.clone());
@@ -406,7 +425,7 @@ fn a_reopened_machine_goes_on_as_before() {
 #[test]
 fn topics_are_bounded() {
     let topic = |number: u32| {
-        Kind::Schedule(Schedule { topic: format!("t{number}"), ..schedule(&format!("id-{number}"), 90_000) })
+        CommandKind::Schedule(Schedule { topic: format!("t{number}"), ..schedule(&format!("id-{number}"), 90_000) })
     };
     for (level, max) in [(LEVEL_0_1, 4_096), (LEVEL_0_2, 1_024)] {
         let mut replica = Partition::default();
@@ -428,14 +447,14 @@ fn topics_are_bounded() {
 #[test]
 fn empty_topics_give_their_number_to_others() {
     let in_topic = |number: usize, due| {
-        Kind::Schedule(Schedule { topic: format!("t{number}"), ..schedule(&format!("id-{number}"), due) })
+        CommandKind::Schedule(Schedule { topic: format!("t{number}"), ..schedule(&format!("id-{number}"), due) })
     };
     let mut replica = Partition::default();
     let day = 86_400_000;
     replica.at(1_000, (0..1_024).map(|number| in_topic(number, if number < 3 { 2_000 } else { 30 * day })).collect());
     let refused = Reply::Refused(Refusal::TooManyTopics { max: 1_024 });
     assert_eq!(replica.one(2_000, in_topic(1_024, 30 * day)), refused);
-    let other = Kind::Schedule(Schedule { namespace: "other".into(), ..schedule("id-0", 30 * day) });
+    let other = CommandKind::Schedule(Schedule { namespace: "other".into(), ..schedule("id-0", 30 * day) });
     assert!(matches!(replica.one(2_000, other), Reply::Scheduled { replayed: false, .. }));
 
     // The first trigger ends in a run, the second individually, and the third not at all.
@@ -445,7 +464,7 @@ fn empty_topics_give_their_number_to_others() {
     let raise =
         RaiseFloor { lane: lane(0).number(), due: up_to.due.as_millis(), generation: up_to.generation.number() };
     replica.at(3_000, vec![run(lane(0).number(), &[position]), complete("id-1", Generation::new(1, 1), 1)]);
-    replica.at(3_000, vec![Kind::RaiseFloor(raise)]);
+    replica.at(3_000, vec![CommandKind::RaiseFloor(raise)]);
     let later = |replica: &mut Partition, time| {
         while replica.apply_bytes(replica.machine.applied_index() + 1, entry(time, vec![])).unwrap().has_unfinished_work
         {
@@ -474,8 +493,8 @@ fn empty_topics_give_their_number_to_others() {
     assert_eq!(replica.store, again.store);
 }
 
-fn schedule_in(id: &str, topic: &str) -> Kind {
-    Kind::Schedule(Schedule { topic: topic.into(), ..schedule(id, 0) })
+fn schedule_in(id: &str, topic: &str) -> CommandKind {
+    CommandKind::Schedule(Schedule { topic: topic.into(), ..schedule(id, 0) })
 }
 
 /// If the store supports batch reads, the ids that may exist are read in one batch per entry, and the replies stay the
@@ -502,15 +521,15 @@ fn ids_of_an_entry_are_read_at_once() {
         }
     }
     let mut replica = Partition::default();
-    replica.at(1_000, vec![Kind::Schedule(schedule("a", 5_000)), Kind::Schedule(schedule("c", 5_000))]);
+    replica.at(1_000, vec![CommandKind::Schedule(schedule("a", 5_000)), CommandKind::Schedule(schedule("c", 5_000))]);
     let many = Many(replica.store.clone(), std::cell::Cell::new(0));
     let commands = entry(
         2_000,
         vec![
-            Kind::Schedule(schedule("a", 5_000)),
-            Kind::Schedule(schedule("b", 5_000)),
-            Kind::Schedule(schedule("b", 5_000)),
-            Kind::Schedule(schedule("c", 5_000)),
+            CommandKind::Schedule(schedule("a", 5_000)),
+            CommandKind::Schedule(schedule("b", 5_000)),
+            CommandKind::Schedule(schedule("b", 5_000)),
+            CommandKind::Schedule(schedule("c", 5_000)),
         ],
     );
     let mut machine = Machine::open(Stock, &many).unwrap();
@@ -528,7 +547,7 @@ fn ids_of_an_entry_are_read_at_once() {
 fn requests_that_are_remembered_stay_bounded() {
     let mut replica = Partition::default();
     let moved = |number: u64, request: Bytes| {
-        Kind::Reschedule(Reschedule {
+        CommandKind::Reschedule(Reschedule {
             namespace: NAMESPACE.into(),
             id: "a".into(),
             when: Some(When::At(900_000_000 + number)),
@@ -536,7 +555,7 @@ fn requests_that_are_remembered_stay_bounded() {
             ..Reschedule::default()
         })
     };
-    replica.one(1_000_000, Kind::Schedule(schedule("a", 900_000_000)));
+    replica.one(1_000_000, CommandKind::Schedule(schedule("a", 900_000_000)));
     let ahead = 80_000_000;
     for number in 0..200 {
         let (now, request) = (1_000_000 + number, request(number as u8, 1_000_000 + number + ahead));
@@ -559,7 +578,8 @@ fn ids_do_not_end_faster_than_they_are_swept() {
     replica.one(1_000, set_topic(1, settings(false, 1_000)));
     for minute in 1..20 {
         let id = |number| format!("id-{minute}-{number}");
-        let commands = (0..500).flat_map(|n| [Kind::Schedule(schedule(&id(n), u64::from(u32::MAX))), cancel(&id(n))]);
+        let commands =
+            (0..500).flat_map(|n| [CommandKind::Schedule(schedule(&id(n), u64::from(u32::MAX))), cancel(&id(n))]);
         replica.at(minute * 60_000, commands.collect());
     }
     let kept = replica.store.rows().keys().filter(|key| key[0] == scheduler::keys::EXPIRY).count();
@@ -573,7 +593,7 @@ fn waiting_triggers_keep_only_their_own_fire_records() {
     // More triggers than one round handles, in two lanes.
     let ids: Vec<String> = (0..600).map(|number| format!("id-{number}")).collect();
     let waiting = |(id, number): (&String, u32)| {
-        Kind::Schedule(Schedule { priority: number % 2, ..schedule(id, (1_005 + number * 50).into()) })
+        CommandKind::Schedule(Schedule { priority: number % 2, ..schedule(id, (1_005 + number * 50).into()) })
     };
     replica.at(1_000, ids.iter().zip(0..).map(waiting).collect());
     (1_000..40_000).step_by(10).for_each(|now| drop(replica.at(now, vec![])));

@@ -1,7 +1,7 @@
 //! A run that carries its ids must have the same result as one for which apply reads the rows.
 
 use scheduler::command::run_codec::encode_ids;
-use scheduler::command::{ClearCompleted, Kind};
+use scheduler::command::{ClearCompleted, CommandKind};
 use scheduler::lane::{Generation, Position};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::upgrade::LEVEL_0_2;
@@ -15,14 +15,16 @@ fn position(place: usize) -> Position {
     at(2_000, Generation::new(1, place))
 }
 
-fn schedules() -> Vec<Kind> {
-    IDS.map(|id| Kind::Schedule(schedule(id, 2_000))).into()
+fn schedules() -> Vec<CommandKind> {
+    IDS.map(|id| CommandKind::Schedule(schedule(id, 2_000))).into()
 }
 
-fn run_of_all(ids: &[&str]) -> Kind {
-    let Kind::CompleteRun(mut command) = run(normal().number(), &[0, 1, 2].map(position)) else { unreachable!() };
+fn run_of_all(ids: &[&str]) -> CommandKind {
+    let CommandKind::CompleteRun(mut command) = run(normal().number(), &[0, 1, 2].map(position)) else {
+        unreachable!()
+    };
     command.ids = encode_ids(ids.iter().copied());
-    Kind::CompleteRun(command)
+    CommandKind::CompleteRun(command)
 }
 
 /// Fails if the cache misses a way to remove a row, or forgets a removal at a restart.
@@ -30,7 +32,8 @@ fn run_of_all(ids: &[&str]) -> Kind {
 fn a_row_that_ended_meanwhile_is_rejected() {
     let second = position(1).generation;
     let (lane, generation) = (normal().number(), position(2).generation.number());
-    let clear = Kind::ClearCompleted(ClearCompleted { lane, due: 2_000, generation, ..ClearCompleted::default() });
+    let clear =
+        CommandKind::ClearCompleted(ClearCompleted { lane, due: 2_000, generation, ..ClearCompleted::default() });
     let ways = [vec![complete("b", second, 1)], vec![retry("b", second, 1)], vec![run(lane, &[position(1)]), clear]];
     for way in ways {
         let digests = [(&IDS[..], false), (&IDS[..], true), (&[][..], false)].map(|(ids, restarts)| {

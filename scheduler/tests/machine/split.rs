@@ -74,7 +74,8 @@ pub fn children_match(parent: &MemoryStore) -> Result<(), TestCaseError> {
 fn campaign_sums<'a>(stores: impl IntoIterator<Item = &'a MemoryStore>) -> BTreeMap<(String, String), [u64; 5]> {
     let mut sums: BTreeMap<_, [u64; 5]> = BTreeMap::new();
     for (key, it) in stores.into_iter().flat_map(campaigns) {
-        let (sum, part) = (sums.entry(key).or_default(), [it.waiting, it.dead, it.completed, it.dropped, it.cancelled]);
+        let (sum, part) =
+            (sums.entry(key).or_default(), [it.waiting, it.dead, it.completed, it.dropped_dead_letters, it.cancelled]);
         *sum = std::array::from_fn(|at| sum[at] + part[at]);
     }
     sums

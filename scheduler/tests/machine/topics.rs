@@ -6,7 +6,7 @@ use scheduler::command::*;
 use scheduler::machine::{NAMESPACES_MAX, TOPICS_PER_NAMESPACE_MAX, TOPICS_RESERVED_PER_NAMESPACE, TOPICS_SHARED_MAX};
 use scheduler::read;
 use scheduler::record::{Topic, default_topic_settings};
-use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::reply::{Refusal, Reply, TriggerStatus};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_3;
 
@@ -15,16 +15,16 @@ use crate::machine::harness::{NAMESPACE, Partition, cancel, entry, entry_at_leve
 const DAY: u64 = 86_400_000;
 
 /// Schedules a trigger whose id is the name of its topic.
-fn trigger(namespace: &str, topic: &str) -> Kind {
-    Kind::Schedule(Schedule { namespace: namespace.into(), topic: topic.into(), ..schedule(topic, 30 * DAY) })
+fn trigger(namespace: &str, topic: &str) -> CommandKind {
+    CommandKind::Schedule(Schedule { namespace: namespace.into(), topic: topic.into(), ..schedule(topic, 30 * DAY) })
 }
 
-fn triggers(namespace: &str, numbers: Range<u32>) -> Vec<Kind> {
+fn triggers(namespace: &str, numbers: Range<u32>) -> Vec<CommandKind> {
     numbers.map(|number| trigger(namespace, &format!("t{number}"))).collect()
 }
 
-fn delete(topic: &str, version: u64, pause_stamp: u64) -> Kind {
-    Kind::DeleteTopic(DeleteTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, pause_stamp })
+fn delete(topic: &str, version: u64, pause_stamp: u64) -> CommandKind {
+    CommandKind::DeleteTopic(DeleteTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, pause_stamp })
 }
 
 fn refusals(replies: Vec<Reply>) -> Vec<Refusal> {
@@ -88,9 +88,9 @@ fn a_deleted_topic_frees_its_place_at_once_and_its_number_after_the_retention() 
     let full = [Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX }];
     assert_eq!(refusals(replica.at(2_000, vec![delete("t0", 0, 0), cancel("t0"), trigger(NAMESPACE, "a")])), full);
     assert_eq!(refusals(replica.at(2_000, vec![delete("t0", 4, 0), trigger(NAMESPACE, "a")])), []);
-    assert_eq!(replica.get("t0").map(|view| (view.topic, view.state)), Some(("t0".into(), Outcome::Cancelled)));
+    assert_eq!(replica.get("t0").map(|view| (view.topic, view.state)), Some(("t0".into(), TriggerStatus::Cancelled)));
     assert!(matches!(replica.one(2_000, trigger(NAMESPACE, "t0")), Reply::Scheduled { replayed: true, .. }));
-    let again = Kind::Schedule(Schedule { topic: "t0".into(), ..schedule("again", 30 * DAY) });
+    let again = CommandKind::Schedule(Schedule { topic: "t0".into(), ..schedule("again", 30 * DAY) });
     assert_eq!(refusals(replica.at(2_000, vec![again])), full);
     assert_verified(&replica);
 
@@ -111,10 +111,10 @@ fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
     let (namespace, topic) = (|| NAMESPACE.to_owned(), || "mail".to_owned());
     let set = |version| {
         let settings = Some(TopicSettings { concurrency_total: 3, ..default_topic_settings() });
-        Kind::SetTopic(SetTopic { namespace: namespace(), topic: topic(), version, settings })
+        CommandKind::SetTopic(SetTopic { namespace: namespace(), topic: topic(), version, settings })
     };
     let pause = |stamp| {
-        Kind::SetPause(SetPause { namespace: namespace(), topic: topic(), stamp, pause: Some(Pause::default()) })
+        CommandKind::SetPause(SetPause { namespace: namespace(), topic: topic(), stamp, pause: Some(Pause::default()) })
     };
     let mut replica = Partition::default();
     // Each command, and then whether the topic is deleted, whether it is paused, and its limit.
@@ -142,11 +142,11 @@ fn only_newer_settings_and_pauses_bring_a_deleted_topic_back() {
 fn a_deletion_that_lowers_the_lease_keeps_the_former_one() {
     let mut replica = Partition::default();
     let settings = Some(TopicSettings { lease_ms: 60_000, ..default_topic_settings() });
-    let set = Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "t".into(), version: 1, settings });
+    let set = CommandKind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: "t".into(), version: 1, settings });
     assert_eq!(refusals(replica.at(1_000, vec![set, trigger(NAMESPACE, "t"), delete("t", 2, 0)])), []);
     let leases = stored(&replica, "t").unwrap().former_lease_durations;
     assert_eq!(
-        [1_000, 1_001].map(|due| leases.longest_for_due_time(Timestamp::from_millis(due)).as_millis()),
+        [1_000, 1_001].map(|due| leases.longest_former_lease_for(Timestamp::from_millis(due)).as_millis()),
         [60_000, 0]
     );
 }

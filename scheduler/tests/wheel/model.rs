@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::wheel::forecast::{Forecast, Grid};
+use scheduler::wheel::forecast::{Forecast, ForecastGrid};
 use scheduler::wheel::{Level, Recount, SlotRange, Wheel};
 
 const SECOND: u64 = 1_000;
@@ -268,7 +268,7 @@ impl World {
     fn check_forecast(&self, from: u64, step: u64, cells: u64, topic: Option<TopicId>) {
         let cells = cells.min(if step == HOUR { 100 } else { 60 });
         let span = Delay::from_millis(step * cells);
-        let grid = Grid::new(Timestamp::from_millis(from), Delay::from_millis(step), span).unwrap();
+        let grid = ForecastGrid::new(Timestamp::from_millis(from), Delay::from_millis(step), span).unwrap();
         let mut part = self.wheel.forecast(grid, topic);
         for gap in part.gaps().to_vec() {
             let rows = self.scheduled(self.now).map(|((due, lane), n)| (lane, Timestamp::from_millis(due), n as u64));

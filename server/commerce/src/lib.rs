@@ -85,7 +85,7 @@ impl Commerce {
     /// is unreadable or malformed.
     pub fn new(node: &Node) -> anyhow::Result<Commerce> {
         // The vault holds the gift key. Without `gift.key_file`, the directory is not read.
-        let directory = node.config().gift_kakao_directory.as_deref().filter(|_| node.commerce_vault().is_ok());
+        let directory = node.config().kakao_address_book_file.as_deref().filter(|_| node.commerce_vault().is_ok());
         let directory = KakaoDirectory::open(directory)?;
         let sales = SaleHandler { node: node.clone(), memory: Arc::default() };
         let memory = Arc::new(users::UserMemory::new(node.partitions().len()));
@@ -95,7 +95,7 @@ impl Commerce {
         users::register_queries(node);
         pagination::register_list::<product::ProductList>(node);
         pagination::register_list::<shop::ShopList>(node);
-        node.queries().serve::<subscription::NextChangeQuery>();
+        node.queries().register::<subscription::NextChangeQuery>();
         Ok(Commerce {
             node: node.clone(),
             gifts: GiftHandler {
@@ -142,7 +142,7 @@ impl Commerce {
             sale::write_gauges(page, led_replicas);
             node::health::manual_review::write_gauges(page, led_replicas);
             sale::write_payment_metrics(page, led_replicas);
-            sale::write_readiness_metrics(page, node).await;
+            sale::write_open_and_upcoming_metrics(page, node).await;
             wallet::write_gauges(page, led_replicas);
             steps::write_gauges(page, led_replicas);
         })
@@ -166,17 +166,17 @@ impl Commerce {
     }
 
     /// Returns the gRPC routes of the streams.
-    pub fn grpc_routes(&self) -> Router {
+    pub fn grpc_stream_routes(&self) -> Router {
         self.gifts.clone().watch_route().merge(sale::watch_routes(&self.sales))
     }
 
     /// Returns the HTTP routes that are written by hand, which are those of the streams.
-    pub fn http_routes(&self, api: &HttpState) -> Router {
+    pub fn handwritten_http_routes(&self, api: &HttpState) -> Router {
         let sales = api.with_handler(&self.sales);
         routes::WATCH_GIFT
             .router(gift::http::watch, &api.with_handler(&self.gifts))
             .merge(routes::WATCH_ORDER.router(sale::http::watch_order, &sales))
-            .merge(routes::WATCH_PLACE.router(sale::http::watch_place, &sales))
+            .merge(routes::WATCH_PLACE_IN_LINE.router(sale::http::watch_place, &sales))
             .merge(routes::WATCH_PLACE_SOCKET.router(sale::http::watch_place_over_websocket, &sales))
     }
 

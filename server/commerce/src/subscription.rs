@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -64,7 +64,7 @@ impl RecordSubscription {
 
     /// Subscribes to a record only while this node has a replica of it.
     pub fn local_only(node: &Node, partition: &Partition, namespace: &str, watch_id: &str) -> RecordSubscription {
-        let local_changes = partition.record_watchers().watch(namespace, watch_id);
+        let local_changes = partition.business_record_watchers().watch(namespace, watch_id);
         RecordSubscription {
             node: node.clone(),
             partition: partition.clone(),
@@ -81,7 +81,7 @@ impl RecordSubscription {
 
     /// Returns whether this node has a replica of the record.
     pub fn has_local_replica(&self) -> bool {
-        self.partition.complete_replica().is_some()
+        self.partition.usable_replica().is_some()
     }
 
     /// Waits until the record may have changed since the previous call.
@@ -106,7 +106,7 @@ impl RecordSubscription {
 /// Returns the digest of the row when it differs from the one in the query.
 async fn wait_for_new_digest(node: Node, partition: Partition, query: NextChangeQuery) -> u64 {
     loop {
-        match node.query_partition(&partition, &query, Call::with_timeout(LONG_POLL_TIMEOUT * 2)).await {
+        match node.query_partition(&partition, &query, CallContext::with_timeout(LONG_POLL_TIMEOUT * 2)).await {
             Ok(digest) if digest != query.seen_digest => return digest,
             Ok(_) => {}
             Err(_) => tokio::time::sleep(RETRY_AFTER).await,
@@ -136,7 +136,7 @@ impl Query for NextChangeQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        let mut local_changes = replica.record_watchers().watch(&self.namespace, &self.watch_id);
+        let mut local_changes = replica.business_record_watchers().watch(&self.namespace, &self.watch_id);
         let digest = self.digest(replica)?;
         if digest != self.seen_digest {
             return Ok(digest);
@@ -148,7 +148,7 @@ impl Query for NextChangeQuery {
 
 impl NextChangeQuery {
     fn digest(&self, replica: &Replica) -> Result<u64, Error> {
-        let hash = replica.point_read_local(|rows| {
+        let hash = replica.small_read_local(|rows| {
             let mut hash = Sha256::new();
             for key in [&self.row_key, &self.second_row_key].into_iter().filter(|key| !key.is_empty()) {
                 hash.update(rows.get(key)?.unwrap_or_default());

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use domain::wallet::{self, Command, Cursor, Kind, Movement, Wallet, Wallets};
+use domain::wallet::{self, Command, Cursor, Movement, MovementKind, Wallet, WalletBusiness};
 use node::Node;
 use node::error::{Error, invalid_field_from_refusal};
 use node::metrics::gauges::MetricsPage;
@@ -36,9 +36,16 @@ impl LeaderHandler<v1::ChargeWalletRequest> for WalletHandler {
         let v1::ChargeWalletRequest { user_id: user, charge_id: id, amount_won: won, .. } = message;
         // `id` detects a duplicate request, and `reference` is shown in the wallet's history. Only partial refunds have
         // a `refund_number`.
-        let command = Command { kind: Kind::Charge.into(), user, reference: id.clone(), id, refund_number: 0, won };
+        let command = Command {
+            kind: MovementKind::Charge.into(),
+            user,
+            reference: id.clone(),
+            deduplication_id: id,
+            refund_number: 0,
+            won,
+        };
         wallet::check_command(&command).map_err(invalid_field_from_refusal)?;
-        let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;
+        let outcome = leader.replica.commit_business_command::<WalletBusiness>(leader.namespace, command).await?;
         Ok(v1::ChargeWalletResponse {
             wallet: Some(wallet_to_proto(outcome.answer.wallet)),
             // Whether the request was a duplicate.
@@ -57,7 +64,7 @@ impl LeaderHandler<v1::GetWalletRequest> for WalletHandler {
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let stored = leader
             .replica
-            .point_read_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
+            .small_read_linearizable(|rows| wallet::get(rows, leader.namespace, &message.user_id))
             .await?;
         Ok(v1::GetWalletResponse { wallet: Some(wallet_to_proto(stored)) })
     }
@@ -72,18 +79,20 @@ impl LeaderHandler<v1::DebitWalletRequest> for WalletHandler {
         require_wallets_enabled(&self.node)?;
         let mut v = Violations::new();
         // Only the audit log stores the reason and the operator.
-        v.check_name("reason", &message.reason, 1..=200);
-        v.check_name("operator", &message.operator, 0..=64);
+        v.check_and_normalize_name("reason", &message.reason, 1..=200);
+        v.check_and_normalize_name("operator", &message.operator, 0..=64);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not debit twice".into()
         });
         let id = hex::encode(v.parse_request_id("request_id", &message.request_id));
-        // The operator either pays the money out to the user, or corrects a charge. `Kind::Debit` is only for orders.
-        let kind = if message.payout { Kind::Payout } else { Kind::Correction };
+        // The operator either pays the money out to the user, or corrects a charge. `MovementKind::Debit` is only for
+        // orders.
+        let kind = if message.payout { MovementKind::Payout } else { MovementKind::Correction };
         let v1::DebitWalletRequest { user_id: user, request_id: reference, amount_won: won, .. } = message;
-        let command = v.finish(Command { kind: kind.into(), user, reference, id, refund_number: 0, won })?;
+        let command =
+            v.into_result(Command { kind: kind.into(), user, reference, deduplication_id: id, refund_number: 0, won })?;
         wallet::check_command(&command).map_err(invalid_field_from_refusal)?;
-        let outcome = leader.replica.commit_business_command::<Wallets>(leader.namespace, command).await?;
+        let outcome = leader.replica.commit_business_command::<WalletBusiness>(leader.namespace, command).await?;
         Ok(v1::DebitWalletResponse { wallet: Some(wallet_to_proto(outcome.answer.wallet)), replayed: outcome.replayed })
     }
 }
@@ -101,10 +110,10 @@ impl LeaderHandler<v1::ListMovementsRequest> for WalletHandler {
         let after =
             if message.page_token.is_empty() { Some(Cursor::START) } else { Cursor::parse(&message.page_token) };
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
-        let after = v.finish(after.unwrap_or(Cursor::START))?;
+        let after = v.into_result(after.unwrap_or(Cursor::START))?;
         // Read one extra movement to find out whether another page follows.
         let read = |rows: &dyn Read| wallet::history(rows, leader.namespace, &message.user_id, after, size + 1);
-        let stored = leader.replica.point_read_linearizable(read).await?;
+        let stored = leader.replica.small_read_linearizable(read).await?;
         let next_page_token = if stored.len() > size { stored[size - 1].0.to_string() } else { String::new() };
         let movements = stored.into_iter().take(size).map(|(_, movement)| movement_to_proto(movement)).collect();
         Ok(v1::ListMovementsResponse { movements, next_page_token })
@@ -117,7 +126,7 @@ fn wallet_to_proto(wallet: Wallet) -> v1::Wallet {
 }
 
 fn movement_to_proto(movement: Movement) -> v1::Movement {
-    let kind = same_variant!(movement.kind(), Kind => v1::MovementKind, [
+    let kind = same_variant!(movement.kind(), MovementKind => v1::MovementKind, [
         Unspecified, Charge, Debit, Refund, Correction, Payout,
     ]);
     v1::Movement {

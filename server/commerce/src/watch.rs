@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use futures::Stream;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::RetryHorizon;
 use rpc::calls::Handler;
@@ -34,7 +34,7 @@ pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Re
     handler: H,
     subscription: RecordSubscription,
     timeout_error: impl Fn() -> Error + Copy,
-    read: impl Fn(H, Call, Option<T>) -> F,
+    read: impl Fn(H, CallContext, Option<T>) -> F,
 ) -> impl Stream<Item = Result<T, Error>> {
     let start = (handler, subscription, read, None::<T>);
     futures::stream::try_unfold(start, move |(handler, mut subscription, read, previous)| async move {
@@ -49,7 +49,7 @@ pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Re
                 },
                 None => {}
             }
-            let call = Call::with_timeout(handler.node().config().call_timeout);
+            let call = CallContext::with_timeout(handler.node().config().call_timeout);
             let current = tokio::time::timeout(call.time_left(), read(handler.clone(), call, previous.clone())).await;
             match current.unwrap_or_else(|_| Err(timeout_error())) {
                 Ok(current) if previous.as_ref().is_none_or(|previous| current.supersedes(previous)) => {

@@ -61,11 +61,11 @@ const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
 
 /// Returns whether a screen is about gifts or sales. `console.commerce = false` hides these.
 pub fn is_commerce_screen(name: &str) -> bool {
-    matches!(find_screen(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
+    matches!(find_screen_and_tab(name), Some(("gifts-today" | "settle", _) | (_, Some(Tab::Sales | Tab::Customers))))
 }
 
 /// Returns the screen with this name, and its tab.
-pub fn find_screen(name: &str) -> Option<(&'static str, Option<Tab>)> {
+pub fn find_screen_and_tab(name: &str) -> Option<(&'static str, Option<Tab>)> {
     SCREENS.iter().find_map(|(tab, _, names)| Some((*names.iter().find(|known| **known == name)?, *tab)))
 }
 

@@ -21,14 +21,14 @@ pub fn hash_parts<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> CacheKey {
 }
 
 /// Tasks that are running or have ended, by key. Each is forgotten `keep_for` after its start.
-pub struct TaskCache<T> {
+pub struct SingleFlightCache<T> {
     keep_for: Duration,
     tasks: Mutex<HashMap<CacheKey, (Instant, Task<T>)>>,
 }
 
-impl<T: Clone + Send + Sync + 'static> TaskCache<T> {
+impl<T: Clone + Send + Sync + 'static> SingleFlightCache<T> {
     pub fn new(keep_for: Duration) -> Self {
-        TaskCache { keep_for, tasks: Mutex::default() }
+        SingleFlightCache { keep_for, tasks: Mutex::default() }
     }
 
     /// Returns the result of the task with this key, and starts `work` if there is none. The work continues when its

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::RetryHorizon;
 use prost::Message;
@@ -103,8 +103,8 @@ impl Cx {
     async fn send(&self, path: &str, message: Bytes, is_audited: bool) -> Result<Bytes, Error> {
         let gateway = &self.console.gateway;
         let caller = self.caller()?;
-        let handler = gateway.authorize(path, caller, &message)?;
-        let call = Call::with_timeout(gateway.node.config().call_timeout);
+        let handler = gateway.find_handler_if_authorized(path, caller, &message)?;
+        let call = CallContext::with_timeout(gateway.node.config().call_timeout);
         let answer = match is_audited && !self.is_already_audited {
             true => gateway.answer(handler, caller, self.client_ip, message, call).boxed(),
             false => gateway.answer_unaudited(handler, caller, message, call).boxed(),
@@ -115,13 +115,13 @@ impl Cx {
     async fn send_cached(&self, path: &'static str, message: Bytes) -> Result<Bytes, Error> {
         let gateway = self.console.gateway.clone();
         let caller = self.caller()?.clone();
-        gateway.authorize(path, &caller, &message)?;
+        gateway.find_handler_if_authorized(path, &caller, &message)?;
         // The response depends on the role: the role `reader` does not get the error texts of jobs.
         let role = caller.role().map_or("", |role| role.name());
         let cache_key = cache::hash_parts([path.as_bytes(), role.as_bytes(), &message]);
         let work = async move {
-            let handler = gateway.authorize(path, &caller, &message)?;
-            let call = Call::with_timeout(PANEL_TIMEOUT);
+            let handler = gateway.find_handler_if_authorized(path, &caller, &message)?;
+            let call = CallContext::with_timeout(PANEL_TIMEOUT);
             with_deadline(call, gateway.answer_unaudited(handler, &caller, message, call)).await
         };
         self.console.panel_responses.get_or_start(cache_key, work.boxed()).await
@@ -140,7 +140,7 @@ pub async fn retry<T, F: Future<Output = Result<T, Error>>>(call: impl Fn() -> F
     }
 }
 
-async fn with_deadline(call: Call, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
+async fn with_deadline(call: CallContext, answer: impl Future<Output = Result<Bytes, Error>>) -> Result<Bytes, Error> {
     let timed_out = |_| Error::OutcomeUnknown { reason: format!("not answered within {:?}", call.timeout) };
     tokio::time::timeout(call.time_left(), answer).await.map_err(timed_out)?
 }

@@ -9,31 +9,31 @@ use input::number::format_with_commas;
 use jiff::tz::TimeZone;
 use node::Node;
 use node::error::Error;
-use node::security::api_keys::Right;
+use node::security::api_keys::DeniableRight;
 use pages::Language;
 use rpc::auth::caller::Caller;
 use rpc::gateway::Gateway;
 use tokio::sync::Semaphore;
 
 use crate::access;
-use crate::cache::{ExpiringSet, TaskCache};
+use crate::cache::{ExpiringSet, SingleFlightCache};
 use crate::upload::{UPLOADS_MAX, Upload};
 use crate::view::{Cell, Link, Page, Reply, Tone};
-use crate::worker::ImportWorker;
+use crate::worker::ImportThread;
 
 /// The state that all requests of a node share.
 pub struct Console {
     /// The entry point of API calls, which authorizes and audits them.
     pub gateway: Arc<Gateway>,
     /// The cached API responses of panels that refresh themselves, so that ten open consoles cost as much as one.
-    pub panel_responses: TaskCache<Bytes>,
+    pub panel_responses: SingleFlightCache<Bytes>,
     /// The submitted forms, so that a double click counts once.
-    pub submitted_forms: TaskCache<Reply>,
+    pub submitted_forms: SingleFlightCache<Reply>,
     /// The auto-refreshing pages that each sign-in has opened with an audit entry. Their refreshes are not audited
     /// again.
     pub audited_pages: ExpiringSet,
     /// A node runs one import at a time.
-    pub import_worker: tokio::sync::Mutex<ImportWorker>,
+    pub import_worker: tokio::sync::Mutex<ImportThread>,
     /// One permit for each uploaded file that the node may hold at once.
     pub upload_permits: Arc<Semaphore>,
 }
@@ -42,8 +42,8 @@ impl Console {
     pub fn new(gateway: Arc<Gateway>) -> Console {
         Console {
             gateway,
-            panel_responses: TaskCache::new(Duration::from_millis(1_500)),
-            submitted_forms: TaskCache::new(Duration::from_secs(600)),
+            panel_responses: SingleFlightCache::new(Duration::from_millis(1_500)),
+            submitted_forms: SingleFlightCache::new(Duration::from_secs(600)),
             audited_pages: ExpiringSet::new(Duration::from_secs(3_600)),
             import_worker: tokio::sync::Mutex::default(),
             upload_permits: Arc::new(Semaphore::new(UPLOADS_MAX)),
@@ -104,7 +104,7 @@ impl Cx {
     }
 
     /// Returns whether a parameter is given and is not empty.
-    pub fn has_param(&self, name: &str) -> bool {
+    pub fn has_non_empty_param(&self, name: &str) -> bool {
         !self.param(name).is_empty()
     }
 
@@ -115,7 +115,7 @@ impl Cx {
 
     /// Returns whether the node's configuration hides a screen from everyone.
     pub fn is_screen_disabled(&self, screen: &str) -> bool {
-        !self.node().config().console_commerce && access::is_commerce_screen(screen)
+        !self.node().config().console_shows_commerce && access::is_commerce_screen(screen)
     }
 
     pub fn may_open(&self, screen: &str) -> bool {
@@ -130,7 +130,7 @@ impl Cx {
     }
 
     /// Returns whether to offer the actions that need a right. The API enforces it.
-    pub fn has_right(&self, right: Right) -> bool {
+    pub fn has_right(&self, right: DeniableRight) -> bool {
         self.signed_in_caller.as_ref().is_some_and(|caller| !caller.is_denied(right))
     }
 
@@ -154,23 +154,23 @@ impl Cx {
     }
 
     /// Returns a link to a screen, if the person may open it.
-    pub fn link(&self, text: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Option<Link> {
+    pub fn link_if_permitted(&self, text: impl Into<String>, screen: &str, params: &[(&str, &str)]) -> Option<Link> {
         self.may_open(screen).then(|| Link::new(text, self.url(screen, params)))
     }
 
     /// Returns an id, which links to a screen if the person may open it.
-    pub fn id_cell(&self, id: &str, screen: &str, params: &[(&str, &str)]) -> Cell {
-        self.link(id, screen, params).map_or_else(|| Cell::Id(id.to_owned()), Cell::Link)
+    pub fn linked_id_cell(&self, id: &str, screen: &str, params: &[(&str, &str)]) -> Cell {
+        self.link_if_permitted(id, screen, params).map_or_else(|| Cell::Id(id.to_owned()), Cell::Link)
     }
 
     pub fn topic_cell(&self, topic: &str) -> Cell {
-        self.id_cell(topic, "topic", &[("topic", topic)])
+        self.linked_id_cell(topic, "topic", &[("topic", topic)])
     }
 
     /// Returns a link to the next page of this screen's list, with the same `filters`.
     pub fn next_page_link(&self, token: &str, filters: &[&str]) -> Option<Link> {
         let params = [self.params_named(filters), vec![("page", token)]].concat();
-        self.link(self.t("다음 페이지", "Next page"), self.screen, &params).filter(|_| !token.is_empty())
+        self.link_if_permitted(self.t("다음 페이지", "Next page"), self.screen, &params).filter(|_| !token.is_empty())
     }
 
     /// Returns the URL of this GET, without the choices that are stored in cookies.

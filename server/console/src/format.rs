@@ -93,7 +93,7 @@ impl Cx {
         let mut parts = Vec::new();
         for (unit, korean, english) in UNITS.iter().skip(first).take(2) {
             if rest >= *unit {
-                parts.push(self.format_count(rest / unit, korean, english));
+                parts.push(self.format_count_with_unit(rest / unit, korean, english));
             }
             rest %= unit;
         }
@@ -101,14 +101,14 @@ impl Cx {
     }
 
     /// Formats a count with its unit. The English unit must have a regular plural.
-    pub fn format_count(&self, count: u64, korean: &str, english: &str) -> String {
+    pub fn format_count_with_unit(&self, count: u64, korean: &str, english: &str) -> String {
         let plural = if count == 1 { "" } else { "s" };
         let count = format_with_commas(count);
         tr!(self, "{count}{korean}", "{count} {english}{plural}")
     }
 
     pub fn format_trigger_count(&self, count: u64) -> String {
-        format!("{}{}", self.t("트리거 ", ""), self.format_count(count, "개", "trigger"))
+        format!("{}{}", self.t("트리거 ", ""), self.format_count_with_unit(count, "개", "trigger"))
     }
 
     pub fn format_won(&self, amount: u64) -> String {

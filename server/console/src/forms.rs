@@ -8,7 +8,7 @@ use node::error::Error;
 
 use crate::context::Cx;
 use crate::format::{OptionalTime, to_proto_time};
-use crate::view::{Block, Field, Form, Input, Link, Page, Reply, Section, Selection, Tone};
+use crate::view::{Block, CheckedRowsForm, Field, Form, Input, Link, Page, Reply, Section, Tone};
 
 /// The parameters that every form gets anew: the CSRF token, the request id, the namespace and the time zone.
 const GENERATED_PARAMS: [&str; 4] = ["csrf", "request", "ns", "zone"];
@@ -16,21 +16,21 @@ const REASON_CHARS_MAX: usize = 200;
 
 impl Cx {
     /// Returns a form that changes something. `hidden` has the values that the person does not type.
-    pub fn post_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
+    pub fn new_post_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
         // The cluster rejects a request id whose timestamp is too old. So take the timestamp from the cluster's clock,
         // which may be virtual.
         let now = self.now();
         let now = uuid::Timestamp::from_unix(uuid::NoContext, now.as_second() as u64, now.subsec_nanosecond() as u32);
         let request_id = uuid::Uuid::new_v7(now).to_string();
         let generated = [("csrf", &*self.csrf_token), ("request", &request_id), ("zone", self.zone_name())];
-        let mut form = self.filter_form(screen, &[hidden, &generated].concat(), button);
+        let mut form = self.new_filter_form(screen, &[hidden, &generated].concat(), button);
         form.is_post = true;
         form.tone = Tone::Info;
         form
     }
 
     /// Returns a form that only selects what a screen shows.
-    pub fn filter_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
+    pub fn new_filter_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
         let hidden = hidden.iter().copied().chain([("ns", self.namespace.as_str())]);
         let hidden = hidden.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Form { action: screen, hidden, button: button.into(), ..Form::default() }
@@ -48,9 +48,9 @@ impl Cx {
         if let Block::Table(table) = &mut table
             && self.may_open("selected")
         {
-            table.selection = Some(Selection {
+            table.selection = Some(CheckedRowsForm {
                 // Only the hidden fields of this form are used, so it needs no button text.
-                hidden: self.filter_form("selected", hidden, "").hidden,
+                hidden: self.new_filter_form("selected", hidden, "").hidden,
                 buttons: buttons.to_vec(),
                 // The label of each row's checkbox.
                 select: self.t("선택", "Select"),
@@ -113,7 +113,7 @@ impl Cx {
     pub fn confirmation_page(&self, title: impl Into<String>, summary: Block, button: impl Into<String>) -> Reply {
         let entered = self.params.iter().filter(|(name, _)| !GENERATED_PARAMS.contains(&name.as_str()));
         let entered: Vec<_> = entered.map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        let form = self.post_form(self.screen, &[&entered[..], &[("confirmed", "yes")]].concat(), button);
+        let form = self.new_post_form(self.screen, &[&entered[..], &[("confirmed", "yes")]].concat(), button);
         self.form_page(title, vec![summary], form, self.url(self.screen, &entered))
     }
 
@@ -123,7 +123,7 @@ impl Cx {
     }
 
     pub fn required_text(&self, name: &str) -> Result<String, Error> {
-        let text = input::text::normalize_line(self.param(name));
+        let text = input::text::normalize_single_line(self.param(name));
         if text.is_empty() {
             Err(self.invalid_field(name, "필수 항목입니다.", "This field is required."))
         } else {
@@ -212,7 +212,7 @@ fn parse_duration(text: &str) -> Option<Duration> {
         ("m", &["minutes", "minute", "mins", "min", "분"]),
         ("s", &["seconds", "second", "sec", "초"]),
     ];
-    let mut text = input::text::normalize_ascii(text).to_lowercase();
+    let mut text = input::text::fold_lookalikes_and_trim(text).to_lowercase();
     for (unit, words) in WORDS {
         text = words.iter().fold(text, |text, word| text.replace(word, unit));
     }

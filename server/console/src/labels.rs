@@ -131,7 +131,7 @@ impl Cx {
     pub fn translate_event(&self, stored: &str) -> String {
         match self.language {
             Language::Korean => tables::events::to_korean(stored),
-            Language::English => tables::events::to_english(stored),
+            Language::English => tables::events::to_plain_english(stored),
         }
     }
 
@@ -166,7 +166,7 @@ impl Cx {
             "*" => vec![("all", "yes")],
             name => vec![("ns", name)],
         };
-        self.link(self.t("재개", "Resume"), "resume", &params)
+        self.link_if_permitted(self.t("재개", "Resume"), "resume", &params)
     }
 
     /// Returns the remedy for a topic without an executor. `text` states the problem.
@@ -178,7 +178,11 @@ impl Cx {
         NoticeLine {
             text: tr!(self, "{text} 워커를 시작하거나 다음을 실행하세요:", "{text} Start its worker, or run"),
             command: format!("bosingak -n {namespace} executor run {options}"),
-            link: self.link(self.t("트리거 보기", "Show triggers"), "triggers", &[("ns", namespace), ("topic", topic)]),
+            link: self.link_if_permitted(
+                self.t("트리거 보기", "Show triggers"),
+                "triggers",
+                &[("ns", namespace), ("topic", topic)],
+            ),
         }
     }
 }

@@ -10,7 +10,7 @@ use crate::context::Cx;
 use crate::session;
 use crate::view::{Form, Link, Notice, NoticeLine, Page, Tone};
 
-pub struct Frame {
+pub struct NavigationFrame {
     tabs: Vec<NavigationEntry>,
     /// An id of the sign-in, by which the page's script notices that the sign-in has ended.
     session: String,
@@ -39,13 +39,13 @@ struct NavigationEntry {
 #[template(path = "layout.html")]
 struct Layout<'a> {
     cx: &'a Cx,
-    frame: Option<Frame>,
+    frame: Option<NavigationFrame>,
     page: Page,
     notice: Option<Notice>,
     other_language_url: String,
 }
 
-pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>) -> askama::Result<String> {
+pub fn render(cx: &Cx, frame: Option<NavigationFrame>, page: Page, notice: Option<Notice>) -> askama::Result<String> {
     // The form of a POST may hold a secret or a search text, which must not get into a URL.
     let kept = cx.params.iter().filter(|(name, _)| !cx.is_post && name != "lang");
     let mut params: Vec<_> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
@@ -56,9 +56,9 @@ pub fn render(cx: &Cx, frame: Option<Frame>, page: Page, notice: Option<Notice>)
 }
 
 /// Returns the frame, or `None` before the sign-in.
-pub async fn load_frame(cx: &Cx) -> Option<Frame> {
+pub async fn load_navigation_frame(cx: &Cx) -> Option<NavigationFrame> {
     let caller = cx.signed_in_caller.as_ref()?;
-    let current_tab = match access::find_screen(cx.screen).and_then(|(_, tab)| tab) {
+    let current_tab = match access::find_screen_and_tab(cx.screen).and_then(|(_, tab)| tab) {
         // Marketers reach bulk changes from their campaigns.
         Some(Tab::Triggers) if !cx.may_open("triggers") => Some(Tab::Campaigns),
         tab => tab,
@@ -72,14 +72,14 @@ pub async fn load_frame(cx: &Cx) -> Option<Frame> {
     let (namespaces, topics) = tokio::join!(namespaces, cx.call_cached(ListTopicsRequest::default()));
     let topics = topics.ok().map(|list| list.topics);
     let tabs = TABS.iter().filter_map(|(tab, screen, korean, english)| {
-        let link = cx.link(cx.t(korean, english), screen, &[])?;
+        let link = cx.link_if_permitted(cx.t(korean, english), screen, &[])?;
         Some(NavigationEntry {
             link,
             is_current: current_tab == Some(*tab),
             count: tab_count(cx, *tab, topics.as_deref().unwrap_or(&[])),
         })
     });
-    Some(Frame {
+    Some(NavigationFrame {
         tabs: tabs.collect(),
         // A caller without a role has no API key: this is local access, which needs no sign-in.
         session: if caller.role().is_some() { session::short_hash(&cx.csrf_token) } else { "local".to_owned() },
@@ -95,7 +95,7 @@ pub async fn load_frame(cx: &Cx) -> Option<Frame> {
         time: cx.now().to_zoned(cx.zone.clone()).strftime("%F %T").to_string(),
         settings_url: cx.url("settings", &[]),
         header_url: cx.url("header", &[]),
-        sign_out: caller.role().map(|_| cx.post_form("sign-out", &[], cx.t("로그아웃", "Sign out"))),
+        sign_out: caller.role().map(|_| cx.new_post_form("sign-out", &[], cx.t("로그아웃", "Sign out"))),
     })
 }
 

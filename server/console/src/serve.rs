@@ -14,7 +14,7 @@ use axum::http::{Method, StatusCode};
 use axum::response::{Html, IntoResponse, Redirect, Response};
 use futures::FutureExt;
 use node::error::Error;
-use node::ports::meter::{BodyRejection, budget_full_error};
+use node::ports::meter::{BodyRejection, body_memory_full_error};
 use node::ports::{BodyMeter, CallerTrust};
 use node::security::api_keys::Role;
 use node::validate::Violations;
@@ -22,7 +22,7 @@ use node::wire::RetryHorizon;
 use rpc::auth::caller::Caller;
 
 use crate::context::{Console, Cx};
-use crate::layout::{self, Frame};
+use crate::layout::{self, NavigationFrame};
 use crate::session::SignIn;
 use crate::upload::{self, FORM_BYTES_MAX, Upload};
 use crate::view::{Block, Form, Link, Notice, NoticeLine, Page, Reply, Section, Tone};
@@ -120,7 +120,7 @@ impl<'a> RequestHandler<'a> {
 
     async fn answer(&mut self, screen_name: &str, body: Body) -> Response {
         match self.prepare_and_authorize(screen_name, body).await {
-            Err(error) => self.error_page(layout::load_frame(&self.cx).await, &error),
+            Err(error) => self.error_page(layout::load_navigation_frame(&self.cx).await, &error),
             Ok(Some(url)) => self.redirect(&url),
             Ok(None) if self.cx.is_post => self.handle_post().await,
             Ok(None) => self.handle_get().await,
@@ -132,7 +132,7 @@ impl<'a> RequestHandler<'a> {
         let head = self.head;
         let cx = &mut self.cx;
         // Without a keys file, there is no sign-in, and the console serves only the local machine.
-        if !cx.node().api_keys().has_file() {
+        if !cx.node().api_keys().has_keys_file() {
             cx.signed_in_caller = Some(session::localhost_caller(head, cx.client_ip)?);
         }
         // The node limits the memory for request bodies by how much it trusts the caller, and reserves a part for
@@ -149,7 +149,7 @@ impl<'a> RequestHandler<'a> {
         }
         // If the screen is not found, the error page uses the navigation of the home screen.
         cx.screen = home;
-        cx.screen = access::find_screen(screen_name)
+        cx.screen = access::find_screen_and_tab(screen_name)
             .filter(|_| !cx.is_screen_disabled(screen_name))
             .ok_or_else(|| failure::no_such_error("page"))?
             .0;
@@ -167,7 +167,7 @@ impl<'a> RequestHandler<'a> {
         }
         if cx.signed_in_caller.is_some() && !cx.may_open(screen_name) {
             let why = tr!(cx, "이 키로는 열 수 없는 화면입니다.", "This key cannot open this screen.");
-            return Err(Error::Forbidden { why });
+            return Err(Error::ResourceDenied { why });
         }
         preferences_result?;
         if cx.is_post {
@@ -180,7 +180,7 @@ impl<'a> RequestHandler<'a> {
     async fn read_posted_form(&mut self, body: Body) -> Result<(), Error> {
         let head = self.head;
         let cx = &mut self.cx;
-        let forged = Error::Forbidden {
+        let forged = Error::ResourceDenied {
             why: cx
                 .t(
                     "만료되었거나 다른 사이트에서 온 양식입니다. 페이지를 다시 열어 주세요.",
@@ -194,7 +194,7 @@ impl<'a> RequestHandler<'a> {
         let meter = head.extensions.get::<BodyMeter>();
         (cx.params, cx.uploaded_file) =
             read_form(cx, head, body).await.map_err(|error| match meter.and_then(BodyMeter::rejection) {
-                Some(BodyRejection::BudgetFull) => budget_full_error(),
+                Some(BodyRejection::BodyMemoryFull) => body_memory_full_error(),
                 _ => error,
             })?;
         if cx.param("csrf") != cx.csrf_token {
@@ -229,13 +229,13 @@ impl<'a> RequestHandler<'a> {
         }
         let scope = cx.signed_in_caller.as_ref().and_then(Caller::key_scope).cloned().unwrap_or_default();
         cx.namespace = scope.namespaces.first().map_or("default", String::as_str).to_owned();
-        if !cx.has_param("ns") {
+        if !cx.has_non_empty_param("ns") {
             return Ok(());
         }
-        let name = Violations::collect(|v| v.check_namespace("namespace", cx.param("ns").to_owned()))?;
+        let name = Violations::run_checks(|v| v.check_namespace_or_default("namespace", cx.param("ns").to_owned()))?;
         if !scope.allows_namespace(&name) {
             let allowed = scope.namespaces.join(", ");
-            return Err(Error::Forbidden {
+            return Err(Error::ResourceDenied {
                 why: tr!(
                     cx,
                     "{name} 네임스페이스의 페이지입니다. 이 키로는 다음 네임스페이스만 열 수 있습니다: {allowed}.",
@@ -254,7 +254,7 @@ impl<'a> RequestHandler<'a> {
         // must also have audited the same page for this sign-in.
         let page_key = cache::hash_parts([self.session_secret.as_bytes(), url.as_bytes()]);
         self.cx.is_already_audited = is_refresh && self.cx.console.audited_pages.contains(&page_key);
-        let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_frame(&self.cx));
+        let (reply, frame) = tokio::join!(screens::show(&self.cx), layout::load_navigation_frame(&self.cx));
         if !self.cx.is_already_audited && matches!(&reply, Ok(Reply::Page(page)) if page.refresh_url == url) {
             self.cx.console.audited_pages.insert(page_key);
         }
@@ -283,8 +283,11 @@ impl<'a> RequestHandler<'a> {
             _ if self.cx.uploaded_file.is_discarded => Err(upload::IMPORT_BUSY_ERROR),
             _ => self.submit_once().await,
         };
-        let frame =
-            if matches!(result, Ok(Reply::Redirect { .. })) { None } else { layout::load_frame(&self.cx).await };
+        let frame = if matches!(result, Ok(Reply::Redirect { .. })) {
+            None
+        } else {
+            layout::load_navigation_frame(&self.cx).await
+        };
         match result {
             Ok(reply) => self.render_reply(frame, reply, StatusCode::OK, None),
             // Offer to send the form again, except for forms that only read, or that have a file which a page cannot
@@ -332,7 +335,7 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Shows a form again, with its input and the error.
-    async fn show_form_with_error(&mut self, frame: Option<Frame>, error: Error) -> Response {
+    async fn show_form_with_error(&mut self, frame: Option<NavigationFrame>, error: Error) -> Response {
         self.cx.form_error = Some(error.clone());
         match screens::show(&self.cx).await {
             Ok(reply) => {
@@ -350,24 +353,26 @@ impl<'a> RequestHandler<'a> {
     }
 
     /// Offers to send the same request again, after one that may or may not have taken effect.
-    fn resend_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
+    fn resend_page(&mut self, frame: Option<NavigationFrame>, error: &Error) -> Response {
         let cx = &self.cx;
         let text = cx.t(
             "변경이 적용되었는지 알 수 없습니다. 같은 요청을 다시 보내도 두 번 적용되지 않습니다.",
             "The change may or may not have taken effect. It is safe to send the same request again.",
         );
-        let form =
-            Form { hidden: cx.params.clone(), ..cx.post_form(cx.screen, &[], cx.t("다시 보내기", "Send again")) };
+        let form = Form {
+            hidden: cx.params.clone(),
+            ..cx.new_post_form(cx.screen, &[], cx.t("다시 보내기", "Send again"))
+        };
         let title = cx.t("결과를 알 수 없습니다", "The outcome is unknown");
         let reply = cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("./", &[]));
         self.render_reply(frame, reply, http_status_of(error), Some(self.cx.error_notice(error)))
     }
 
-    fn error_page(&mut self, frame: Option<Frame>, error: &Error) -> Response {
+    fn error_page(&mut self, frame: Option<NavigationFrame>, error: &Error) -> Response {
         let cx = &self.cx;
         let notice = self.cx.error_notice(error);
         let home = Block::links([Some(Link::new(cx.t("첫 화면으로", "Go to the first screen"), cx.url("./", &[])))]);
-        let page = Page::new(&notice.title, vec![Section::new("", vec![home]).without_frame()]);
+        let page = Page::new(&notice.title, vec![Section::new("", vec![home]).without_border()]);
         // A script that has sent a form shows the notice above that form, without the page's title.
         let title = if self.is_sent_by_script() { notice.title } else { String::new() };
         self.render_reply(frame, page.into(), http_status_of(error), Some(Notice { title, ..notice }))
@@ -389,7 +394,7 @@ impl<'a> RequestHandler<'a> {
 
     fn render_reply(
         &mut self,
-        frame: Option<Frame>,
+        frame: Option<NavigationFrame>,
         reply: Reply,
         status: StatusCode,
         notice: Option<Notice>,

@@ -98,11 +98,14 @@ pub fn localhost_caller(request: &Parts, address: Option<IpAddr>) -> Result<Call
     // A proxy on this machine makes every client look local.
     let is_proxied =
         ["x-forwarded-for", "forwarded", "x-real-ip"].iter().any(|name| request.headers.contains_key(*name));
-    if address.is_some_and(|address| address.is_loopback()) && rpc::auth::host::is_loopback(request) && !is_proxied {
-        return Ok(Caller::Anonymous);
+    if address.is_some_and(|address| address.is_loopback())
+        && rpc::auth::host::has_loopback_host(request)
+        && !is_proxied
+    {
+        return Ok(Caller::NoKeyRequired);
     }
     let why = "without api.keys_file, the console is served only at localhost: set that option, or use an SSH tunnel";
-    Err(Error::Forbidden { why: why.into() })
+    Err(Error::ResourceDenied { why: why.into() })
 }
 
 /// Returns the request's valid sign-ins to this cluster.

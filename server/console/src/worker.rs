@@ -11,9 +11,9 @@ type Job = Box<dyn FnOnce() + Send>;
 /// Runs jobs one by one. The allocator keeps freed memory for the thread that allocated it, so on a pool of threads the
 /// memory of successive files would add up.
 #[derive(Default)]
-pub struct ImportWorker(Option<mpsc::Sender<Job>>);
+pub struct ImportThread(Option<mpsc::Sender<Job>>);
 
-impl ImportWorker {
+impl ImportThread {
     /// Returns the result of a job. A panic is an error.
     pub async fn run<T: Send + 'static>(&mut self, job: impl FnOnce() -> T + Send + 'static) -> Result<T, Error> {
         let jobs = match &mut self.0 {
@@ -39,7 +39,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_is_an_error_and_the_same_thread_continues() {
-        let (mut worker, id) = (ImportWorker::default(), || std::thread::current().id());
+        let (mut worker, id) = (ImportThread::default(), || std::thread::current().id());
         let first = worker.run(id).await.expect("run");
         assert_ne!(first, id());
         assert!(matches!(worker.run::<()>(|| panic!("in a reader")).await, Err(Error::Internal(_))));

@@ -1,7 +1,7 @@
 //! Prepares new triggers before the leader proposes them: checks their topics, encrypts their payloads and checks
 //! the quotas of their namespace.
 //!
-//! Every call that stores a caller's payload, or creates triggers for a caller, goes through a [`TriggerIntake`].
+//! Every call that stores a caller's payload, or creates triggers for a caller, goes through a [`NamespaceAdmission`].
 //!
 //! A namespace is **sealed** if its payloads are stored encrypted. A **fingerprint** is the hash of a request, by which
 //! the state machine recognizes a retry.
@@ -13,7 +13,7 @@ use scheduler::command::{IfExists, NamespaceSettings, Schedule};
 use scheduler::machine::remembers_request;
 use scheduler::read;
 use scheduler::record::ALERT_TOPIC;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
@@ -24,23 +24,23 @@ use crate::partition::Replica;
 use crate::security::payload_keys::PayloadKey;
 
 /// The settings of a namespace, as they apply to one call at the leader of a partition.
-pub struct TriggerIntake<'a> {
+pub struct NamespaceAdmission<'a> {
     node: &'a Node,
     partition: &'a Replica,
     namespace: &'a str,
     settings: Option<Arc<NamespaceSettings>>,
 }
 
-impl<'a> TriggerIntake<'a> {
+impl<'a> NamespaceAdmission<'a> {
     /// Waits until a new leader knows the current settings. Fails if this node stops leading meanwhile.
     pub async fn for_namespace(
         node: &'a Node,
         partition: &'a Replica,
         namespace: &'a str,
-    ) -> Result<TriggerIntake<'a>, Error> {
+    ) -> Result<NamespaceAdmission<'a>, Error> {
         partition.wait_until_leader_ready().await?;
         let settings = partition.published_state().namespaces().settings(namespace);
-        Ok(TriggerIntake { node, partition, namespace, settings })
+        Ok(NamespaceAdmission { node, partition, namespace, settings })
     }
 
     /// Returns true if the call certainly needs no encryption and no checks.
@@ -48,13 +48,13 @@ impl<'a> TriggerIntake<'a> {
         partition.is_leader_ready()
             && partition.published_state().namespaces().settings(namespace).is_none()
             // `None` would mean that only other nodes know whether a business has reserved the topic.
-            && node.cluster().reserved_topics.contains_locally(node.partitions(), namespace, topic) == Some(false)
+            && node.cluster().reserved_topics_cache.contains_locally(node.partitions(), namespace, topic) == Some(false)
     }
 
     async fn is_reserved_topic(&self, topic: &str) -> bool {
         self.node
             .cluster()
-            .reserved_topics
+            .reserved_topics_cache
             .contains(self.node.queries(), self.node.partitions(), self.namespace, topic)
             .await
     }
@@ -77,13 +77,15 @@ impl<'a> TriggerIntake<'a> {
     /// Like [`Self::check_topic_not_reserved`], but accepts a request that cannot create a trigger because its id is
     /// taken. It may be a retry, first sent before the topic was reserved. `field_prefix` starts the field path in the
     /// error.
-    pub async fn check_schedule_topic(&self, field_prefix: &str, command: &Schedule) -> Result<(), Error> {
+    pub async fn check_schedule_topic_not_reserved(&self, field_prefix: &str, command: &Schedule) -> Result<(), Error> {
         if !self.is_reserved_topic(&command.topic).await {
             return Ok(());
         }
-        let find = |rows: &dyn Read| read::get_at(rows, self.namespace, &command.id, self.partition.current_time());
+        let find = |rows: &dyn Read| {
+            read::get_if_retained_at(rows, self.namespace, &command.id, self.partition.current_time())
+        };
         if matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
-            && self.partition.point_read_local(find)?.is_some()
+            && self.partition.small_read_local(find)?.is_some()
         {
             return Ok(());
         }
@@ -92,7 +94,7 @@ impl<'a> TriggerIntake<'a> {
 
     /// Encrypts the payload of the record `id` if the namespace is sealed, and returns the key that was used. The same
     /// id and payload give the same bytes. Fails if this node lacks the key.
-    pub fn encrypt_payload(&self, id: &str, payload: &mut Bytes) -> Result<Option<PayloadKey>, Error> {
+    pub fn encrypt_payload_if_configured(&self, id: &str, payload: &mut Bytes) -> Result<Option<PayloadKey>, Error> {
         let Some(settings) = &self.settings else { return Ok(None) };
         if settings.encryption_key_hash.is_empty() || payload.is_empty() {
             return Ok(None);
@@ -103,14 +105,14 @@ impl<'a> TriggerIntake<'a> {
         Ok(Some(key))
     }
 
-    /// Like [`Self::encrypt_payload`], and also replaces the request's fingerprint with a keyed hash. With a plain
-    /// fingerprint, a reader of the disk could confirm a guessed payload.
+    /// Like [`Self::encrypt_payload_if_configured`], and also replaces the request's fingerprint with a keyed hash.
+    /// With a plain fingerprint, a reader of the disk could confirm a guessed payload.
     pub fn encrypt_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
         // `Same` is the default, which accepts an existing id only for a duplicate request. Any other is conditional.
         if command.if_exists() != IfExists::Same {
             return self.encrypt_conditional_schedule(command);
         }
-        if let Some(key) = self.encrypt_payload(&command.id, &mut command.payload)? {
+        if let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? {
             command.fingerprint = key.keyed_fingerprint(command.fingerprint);
         }
         Ok(())
@@ -120,10 +122,10 @@ impl<'a> TriggerIntake<'a> {
     /// requests and transactions. A request that was first sent before the namespace was sealed keeps its plain
     /// fingerprint, which is already stored.
     pub fn encrypt_conditional_schedule(&self, command: &mut Schedule) -> Result<(), Error> {
-        let Some(key) = self.encrypt_payload(&command.id, &mut command.payload)? else { return Ok(()) };
+        let Some(key) = self.encrypt_payload_if_configured(&command.id, &mut command.payload)? else { return Ok(()) };
         let plain_fingerprint = command.fingerprint;
         let now = self.partition.current_time();
-        if !self.partition.point_read_local(|rows| {
+        if !self.partition.small_read_local(|rows| {
             read::has_fingerprint(rows, &command.namespace, &command.id, plain_fingerprint, now)
         })? {
             command.fingerprint = key.keyed_fingerprint(plain_fingerprint);
@@ -148,7 +150,7 @@ impl<'a> TriggerIntake<'a> {
         count_new: impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync,
     ) -> Result<QuotaReservation, Error> {
         let Some(settings) = &self.settings else { return Ok(QuotaReservation::default()) };
-        let TriggerIntake { node, partition, namespace, .. } = *self;
+        let NamespaceAdmission { node, partition, namespace, .. } = *self;
         let check = quota::QuotaCheck {
             own_node_id: node.raft().id(),
             quotas: &node.cluster().quotas,
@@ -196,8 +198,9 @@ impl<'a> TriggerIntake<'a> {
 /// Returns whether a command adds a pending trigger: its id is free, or it restarts an ended trigger and is no retry.
 fn adds_trigger(rows: &dyn Read, command: &Schedule, request_id: &[u8], now: Timestamp) -> Result<bool, StoreError> {
     let Schedule { namespace, id, .. } = command;
-    let Some(existing) = read::get_at(rows, namespace, id, now)? else { return Ok(true) };
-    let is_pending = matches!(existing.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
+    let Some(existing) = read::get_if_retained_at(rows, namespace, id, now)? else { return Ok(true) };
+    let is_pending =
+        matches!(existing.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying);
     let restarts = !is_pending && command.if_exists() == IfExists::Restart;
     Ok(restarts && !remembers_request(rows, namespace, id, request_id, now)?)
 }

@@ -11,34 +11,39 @@ use crate::deadline;
 use crate::error::Error;
 use crate::wire::trace::{self, TraceParent};
 
-/// The metadata that forwards [`Call::is_deferrable`].
+/// The metadata that forwards [`CallContext::is_deferrable`].
 const DEFERRABLE_HEADER: &str = "bosingak-can-wait";
 
 /// The context of a call, apart from its request message.
 #[derive(Clone, Copy, Debug)]
-pub struct Call {
+pub struct CallContext {
     pub forwarded: bool,
     /// Whether the call reports outcomes of a worker that is idle. The leader may then
     /// [defer](leader::rounds) them until its next entry.
     pub is_deferrable: bool,
     api_key_id: &'static str,
-    /// The whole time that the call may take. See [`Call::time_left`] for the rest of it.
+    /// The whole time that the call may take. See [`CallContext::time_left`] for the rest of it.
     pub timeout: Duration,
     deadline: Instant,
     trace: Option<TraceParent>,
 }
 
-impl Call {
-    pub fn new(metadata: &MetadataMap, timeout_max: Duration) -> Call {
+impl CallContext {
+    pub fn new(metadata: &MetadataMap, timeout_max: Duration) -> CallContext {
         let timeout = forward::call_timeout(metadata, timeout_max);
         let trace = TraceParent::from_headers(metadata.as_ref());
         let is_deferrable = metadata.contains_key(DEFERRABLE_HEADER);
-        Call { forwarded: forward::is_forwarded(metadata), is_deferrable, trace, ..Call::with_timeout(timeout) }
+        CallContext {
+            forwarded: forward::is_forwarded(metadata),
+            is_deferrable,
+            trace,
+            ..CallContext::with_timeout(timeout)
+        }
     }
 
     /// Creates the context of a call that was not forwarded, with the timeout `timeout`.
-    pub fn with_timeout(timeout: Duration) -> Call {
-        Call {
+    pub fn with_timeout(timeout: Duration) -> CallContext {
+        CallContext {
             forwarded: false,
             is_deferrable: false,
             api_key_id: "",
@@ -49,14 +54,18 @@ impl Call {
     }
 
     /// Creates the context of one item of a stream. Each item gets the full timeout `timeout_max`.
-    pub fn for_stream_item(metadata: &MetadataMap, timeout_max: Duration) -> Call {
-        Call { forwarded: forward::is_forwarded(metadata), ..Call::with_timeout(timeout_max) }
+    pub fn ignoring_caller_deadline(metadata: &MetadataMap, timeout_max: Duration) -> CallContext {
+        CallContext { forwarded: forward::is_forwarded(metadata), ..CallContext::with_timeout(timeout_max) }
     }
 
     /// Creates the context of a call on a stream of forwarded calls. Its timeout is at most `timeout_max`.
-    pub fn from_forwarded(item: &ForwardedCall, timeout_max: Duration) -> Call {
+    pub fn from_forwarded(item: &ForwardedCall, timeout_max: Duration) -> CallContext {
         let timeout: Duration = Duration::from_micros(item.timeout_us).min(timeout_max);
-        Call { forwarded: true, trace: TraceParent::parse(&item.traceparent), ..Call::with_timeout(timeout) }
+        CallContext {
+            forwarded: true,
+            trace: TraceParent::parse(&item.traceparent),
+            ..CallContext::with_timeout(timeout)
+        }
     }
 
     /// Returns whether the metadata marks the call as forwarded by another node.
@@ -65,8 +74,8 @@ impl Call {
     }
 
     /// Sets the API key that made the call.
-    pub fn with_api_key_id(self, api_key_id: &'static str) -> Call {
-        Call { api_key_id, ..self }
+    pub fn with_api_key_id(self, api_key_id: &'static str) -> CallContext {
+        CallContext { api_key_id, ..self }
     }
 
     /// Returns the id of the API key that made the call, also after forwarding. Empty without a key.
@@ -75,8 +84,8 @@ impl Call {
     }
 
     /// Sets the trace context.
-    pub fn with_trace(self, trace: Option<TraceParent>) -> Call {
-        Call { trace, ..self }
+    pub fn with_trace(self, trace: Option<TraceParent>) -> CallContext {
+        CallContext { trace, ..self }
     }
 
     /// Fills the field `traceparent` of a request from the header of the call, unless the field is set.
@@ -87,8 +96,8 @@ impl Call {
     }
 
     /// Restarts the call's timeout.
-    pub fn with_new_deadline(self) -> Call {
-        Call { deadline: Instant::now() + self.timeout, ..self }
+    pub fn with_new_deadline(self) -> CallContext {
+        CallContext { deadline: Instant::now() + self.timeout, ..self }
     }
 
     /// Returns the time until the deadline.
@@ -103,7 +112,7 @@ impl Call {
     ) -> Result<T, Error> {
         deadline::spawn_cancellable(
             &tokio::runtime::Handle::current(),
-            deadline::with_time_limit(self.time_left(), work),
+            deadline::with_page_deadline(self.time_left(), work),
         )
         .await
     }

@@ -52,7 +52,7 @@ where
 
 /// Runs `work`, whose result is needed within `time`. Lists end their page after three quarters of it, which leaves
 /// time for their last rows and the response.
-pub fn with_time_limit<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
+pub fn with_page_deadline<F: Future>(time: Duration, work: F) -> impl Future<Output = F::Output> {
     PAGE_DEADLINE.scope(Instant::now() + time * 3 / 4, work)
 }
 
@@ -181,7 +181,7 @@ mod tests {
         let store = MemoryStore::default();
         let look = async || (InterruptibleRows::new(&store).is_out_of_time(), InterruptibleRows::new(&store).get(&[0]));
         assert_eq!(look().await, (false, Ok(None)));
-        assert_eq!(with_time_limit(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
-        assert_eq!(with_time_limit(Duration::ZERO, look()).await, (true, Ok(None)));
+        assert_eq!(with_page_deadline(Duration::from_secs(3_600), look()).await, (false, Ok(None)));
+        assert_eq!(with_page_deadline(Duration::ZERO, look()).await, (true, Ok(None)));
     }
 }

@@ -22,23 +22,23 @@ pub enum Error {
     Refused { partition: u32, refusal: Refusal },
     /// A business domain rejected the command. Every replica decides the same, and nothing changed.
     #[error("{refusal}")]
-    Domain { partition: u32, refusal: domain::Refusal },
+    BusinessRefused { partition: u32, refusal: domain::Refusal },
     /// No request reached the payment provider. A gift's reservation is removed, and an order can be paid again.
     #[error("the payment provider cannot be reached; no money was taken")]
-    PaymentNotReached { partition: u32 },
+    PaymentProviderNotReached { partition: u32 },
     /// The credentials are missing or invalid. The call had no effect.
     #[error("{why}")]
     Unauthenticated { why: &'static str },
     /// The role of the caller's key does not allow the method. The call had no effect.
     #[error("a key with the role {role} may not call {method}")]
-    Denied {
+    RoleDenied {
         role: &'static str,
         /// `package.Service/Method`.
         method: String,
     },
     /// The caller may call the method, but not for this resource. The call had no effect.
     #[error("{why}")]
-    Forbidden {
+    ResourceDenied {
         /// Describes the caller's limits.
         why: String,
     },
@@ -50,7 +50,7 @@ pub enum Error {
     RightDenied { key: &'static str, right: &'static str, action: &'static str },
     /// The login had too many wrong passwords. This password was not checked.
     #[error("too many wrong passwords: this login gets one try every 10 s")]
-    TooManyTries { retry_after: Duration },
+    TooManyWrongPasswords { retry_after: Duration },
     /// A handler found a state that does not allow the call. The call had no effect.
     #[error("{why}")]
     WrongState { why: &'static str },
@@ -154,12 +154,12 @@ impl Error {
 
 /// Returns the first invalid fields, shortened to the [limits](crate::error_limits) of an error, and the number of the
 /// others.
-pub fn first_violations(violations: &[Violation]) -> (Vec<Violation>, usize) {
+pub fn first_violations_and_omitted_count(violations: &[Violation]) -> (Vec<Violation>, usize) {
     /// The encoding overhead of one invalid field.
     const OVERHEAD_BYTES: usize = 9;
     let shortened = violations.iter().map(|violation| Violation {
-        field: error_limits::shorten(&violation.field, error_limits::PATH_BYTES_MAX).into(),
-        description: error_limits::shorten(&violation.description, error_limits::DETAIL_BYTES_MAX).into(),
+        field: error_limits::truncate_middle(&violation.field, error_limits::PATH_BYTES_MAX).into(),
+        description: error_limits::truncate_middle(&violation.description, error_limits::DETAIL_BYTES_MAX).into(),
     });
     let mut bytes = 0;
     let fits = |violation: &Violation| {
@@ -175,11 +175,12 @@ pub fn first_violations(violations: &[Violation]) -> (Vec<Violation>, usize) {
 pub fn describe_fields<'a>(fields: impl Iterator<Item = (&'a str, &'a str)>, omitted: usize) -> String {
     let texts = fields.map(|(field, description)| format!("{field}: {description}"));
     let more = (omitted > 0).then(|| format!("and {omitted} more"));
-    error_limits::shorten(&texts.chain(more).collect::<Vec<_>>().join("; "), error_limits::MESSAGE_BYTES_MAX).into()
+    error_limits::truncate_middle(&texts.chain(more).collect::<Vec<_>>().join("; "), error_limits::MESSAGE_BYTES_MAX)
+        .into()
 }
 
 fn describe(violations: &[Violation]) -> String {
-    let (first, omitted) = first_violations(violations);
+    let (first, omitted) = first_violations_and_omitted_count(violations);
     describe_fields(first.iter().map(|violation| (violation.field.as_str(), violation.description.as_str())), omitted)
 }
 
@@ -224,12 +225,12 @@ pub enum PayloadKeyError {
     #[error("{0}.key in payload.key_directory cannot be read: {1}")]
     Unreadable(String, std::io::ErrorKind),
     #[error("{0}.key in payload.key_directory is not the key that the namespace is sealed with")]
-    Different(String),
+    WrongKey(String),
 }
 
 /// Returns the error for a business record that does not exist.
 pub fn not_found(partition: u32, what: &str) -> Error {
-    Error::Domain { partition, refusal: domain::Refusal::not_found(what) }
+    Error::BusinessRefused { partition, refusal: domain::Refusal::not_found(what) }
 }
 
 /// Returns the internal error for a reply that does not belong to the command.

@@ -18,7 +18,7 @@ const ELLIPSIS: char = '…';
 
 /// Removes the middle of a text that is longer than `bytes_max`. An error begins with its field, and often ends with
 /// advice. The caller's input is between them.
-pub fn shorten(text: &str, bytes_max: usize) -> Cow<'_, str> {
+pub fn truncate_middle(text: &str, bytes_max: usize) -> Cow<'_, str> {
     if text.len() <= bytes_max {
         return text.into();
     }
@@ -36,7 +36,7 @@ mod tests {
     fn both_ends_stay_and_no_character_is_split() {
         for (text, short) in [("0123456789a", "0123456789a"), ("0123456789ab", "0123…89ab"), ("가나다라마", "가…마")]
         {
-            assert_eq!(shorten(text, 11), short);
+            assert_eq!(truncate_middle(text, 11), short);
         }
     }
 }

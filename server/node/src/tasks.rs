@@ -14,7 +14,7 @@ use crate::partition::Partition;
 use crate::peers::{self, pause_sync, settings_sync};
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
-use crate::time::clock::{Clock, sleep_until_aligned_tick};
+use crate::time::clock::{Clock, sleep_until_process_wide_tick};
 
 const DISK_CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How often the client port's connection limit is adapted to the file descriptors that the stores need. Only a few
@@ -32,12 +32,14 @@ pub fn open_node(
 ) -> BoxFuture<'static, anyhow::Result<Node>> {
     Box::pin(async {
         let node = Node::open(config, member, listener, clock).await?;
-        node.queries().serve::<quota::PendingCountQuery>();
-        node.queries()
-            .serve_node_query::<quota::LeaderUsageQuery>((node.cluster().quotas.clone(), node.partitions().to_vec()));
-        node.queries().serve::<reserved_topics::BusinessesQuery>();
-        node.queries().serve::<settings_sync::SettingsVersionsQuery>();
-        node.queries().serve::<settings_sync::DeleteTopicQuery>();
+        node.queries().register::<quota::PendingCountQuery>();
+        node.queries().register_node_query::<quota::PendingQuotaUsageQuery>((
+            node.cluster().quotas.clone(),
+            node.partitions().to_vec(),
+        ));
+        node.queries().register::<reserved_topics::BusinessesWithRecordsQuery>();
+        node.queries().register::<settings_sync::SettingsVersionsQuery>();
+        node.queries().register::<settings_sync::DeleteTopicQuery>();
         pause_sync::register_queries(&node);
         // The allowance limits how many topics an API key can create.
         peers::topic_allowance::register_queries(&node);
@@ -52,7 +54,9 @@ pub fn open_node(
 pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     // Export the counters of met and missed lateness targets as 0, so that Prometheus sees the first burst as an
     // increase.
-    node.partitions().iter().for_each(|partition| crate::metrics::record_target_results(partition.number(), (0, 0)));
+    node.partitions()
+        .iter()
+        .for_each(|partition| crate::metrics::record_lateness_target_results(partition.number(), (0, 0)));
     let run_partition = |partition: &Partition| {
         let node = node.clone();
         let partition_for_sync = partition.clone();
@@ -67,9 +71,9 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     tasks.extend([
         peers::poll_clocks(node.clone()).boxed(),
         // Pins are the leaders that an operator has chosen.
-        node.cluster().leader_pins.clone().run(node.raft().clone()).boxed(),
+        node.cluster().leader_pins.clone().keep_in_sync(node.raft().clone()).boxed(),
         // The layout is the replica count and the nodes' zones.
-        node.cluster().layout.clone().run(node.raft().clone()).boxed(),
+        node.cluster().layout.clone().keep_in_sync(node.raft().clone()).boxed(),
         feature_levels::poll_peers(
             node.raft().clone(),
             node.cluster().feature_levels.clone(),
@@ -108,7 +112,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
 /// Calls `poll` at this interval, on a thread that may block, so that `owner` picks up changes to its files.
 async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, poll: fn(&T)) {
     loop {
-        sleep_until_aligned_tick(interval).await;
+        sleep_until_process_wide_tick(interval).await;
         let owner = owner.clone();
         // This fails only when the process ends.
         let _ = tokio::task::spawn_blocking(move || poll(&owner)).await;
@@ -118,8 +122,8 @@ async fn poll_files<T: Clone + Send + 'static>(interval: Duration, owner: T, pol
 /// Keeps the client port from using the file descriptors that the replicas on this node need.
 async fn keep_store_files_reserved(node: Node) {
     loop {
-        sleep_until_aligned_tick(RESERVE_STORE_FILES_EVERY).await;
-        node.ports().reserve_descriptors_for_stores(node.raft().store_files_max()).await;
+        sleep_until_process_wide_tick(RESERVE_STORE_FILES_EVERY).await;
+        node.ports().reserve_descriptors_for_stores(node.raft().store_open_files_max()).await;
     }
 }
 
@@ -129,8 +133,8 @@ async fn keep_store_files_reserved(node: Node) {
 async fn monitor_disk_space(node: Node) {
     loop {
         node.disk().measure(&node.config().data_dir);
-        node.raft().set_disk_full(node.disk().check_free_space().is_err());
-        node.raft().set_spare_disk_bytes(node.disk().spare_bytes());
-        sleep_until_aligned_tick(DISK_CHECK_EVERY).await;
+        node.raft().set_disk_nearly_full(node.disk().check_free_space().is_err());
+        node.raft().set_spare_disk_bytes(node.disk().free_bytes_above_minimum());
+        sleep_until_process_wide_tick(DISK_CHECK_EVERY).await;
     }
 }

@@ -3,7 +3,7 @@
 use jiff::{Timestamp, tz::TimeZone};
 
 use crate::barcodes;
-use crate::view::{CodeView, ConfirmView, GiftState, GiftView, ProductView, TransferView};
+use crate::view::{CodeView, ConfirmTransferView, GiftState, GiftView, ProductView, TransferView};
 
 /// The maximum length of a sender's message, in characters.
 pub const MESSAGE_CHARS_MAX: usize = 500;
@@ -42,8 +42,8 @@ fn invalid<T>(field: &'static str, expected: impl Into<String>) -> Result<T> {
 pub(crate) fn gift_view(view: &GiftView) -> Result {
     url_safe_token("token", &view.token)?;
     url_safe_token("nonce", &view.nonce)?;
-    zone(&view.zone)?;
-    timestamp("now", view.now)?;
+    find_time_zone(&view.zone)?;
+    timestamp_from_millis("now", view.now)?;
     check_product(&view.product)?;
     check_length("sender_name", &view.sender_name, 0, NAME_CHARS_MAX)?;
     if let Some(name) = &view.sender_given_name {
@@ -51,12 +51,12 @@ pub(crate) fn gift_view(view: &GiftView) -> Result {
     }
     check_length("message", &view.message, 0, MESSAGE_CHARS_MAX)?;
     match &view.state {
-        GiftState::Arrived { expires_at } => timestamp("state.expires_at", *expires_at).map(drop),
+        GiftState::Arrived { expires_at } => timestamp_from_millis("state.expires_at", *expires_at).map(drop),
         GiftState::Accepted { code: voucher, expires_at, .. } => {
-            voucher_code(voucher)?;
-            timestamp("state.expires_at", *expires_at).map(drop)
+            valid_code_without_spaces(voucher)?;
+            timestamp_from_millis("state.expires_at", *expires_at).map(drop)
         }
-        GiftState::Used { at } | GiftState::Expired { at } => timestamp("state.at", *at).map(drop),
+        GiftState::Used { at } | GiftState::Expired { at } => timestamp_from_millis("state.at", *at).map(drop),
         GiftState::NotSentYet | GiftState::Refunded | GiftState::Transferred | GiftState::Cancelled => Ok(()),
     }
 }
@@ -68,7 +68,7 @@ pub(crate) fn transfer_view(view: &TransferView) -> Result {
     check_product(&view.product)
 }
 
-pub(crate) fn confirm_view(view: &ConfirmView) -> Result {
+pub(crate) fn confirm_transfer_view(view: &ConfirmTransferView) -> Result {
     url_safe_token("token", &view.token)?;
     url_safe_token("nonce", &view.nonce)?;
     check_product(&view.product)?;
@@ -80,7 +80,7 @@ pub(crate) fn confirm_view(view: &ConfirmView) -> Result {
 /// characters that RFC 3986 allows. The error's field is `product.image`.
 ///
 /// Call this when a product is stored, so that every gift can be displayed.
-pub fn check_image(url: &str) -> std::result::Result<(), Error> {
+pub fn check_image_url(url: &str) -> std::result::Result<(), Error> {
     image_origin(url).map(drop)
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn image_origin(url: &str) -> Result<&str> {
 }
 
 /// Validates a voucher code, and returns it without spaces.
-pub(crate) fn voucher_code(code: &CodeView) -> Result<String> {
+pub(crate) fn valid_code_without_spaces(code: &CodeView) -> Result<String> {
     const FIELD: &str = "state.code.text";
     let compact_code: String = code.text.chars().filter(|character| *character != ' ').collect();
     if code.digits_only && !compact_code.bytes().all(|byte| byte.is_ascii_digit()) {
@@ -126,12 +126,12 @@ pub(crate) fn encode_barcodes(compact_code: &str, digits_only: bool) -> Result<b
         .or_else(|why| invalid("state.code.text", format!("something that bar and QR codes can hold: {why}")))
 }
 
-pub(crate) fn zone(name: &str) -> Result<TimeZone> {
+pub(crate) fn find_time_zone(name: &str) -> Result<TimeZone> {
     let known = input::time::find_zone(name);
     known.map_or_else(|| invalid("zone", "the name of an IANA time zone such as Asia/Seoul"), Ok)
 }
 
-pub(crate) fn timestamp(field: &'static str, millis: i64) -> Result<Timestamp> {
+pub(crate) fn timestamp_from_millis(field: &'static str, millis: i64) -> Result<Timestamp> {
     // Stay a day below the maximum timestamp, so that it can be converted to any time zone.
     let millis_max = Timestamp::MAX.as_millisecond() - 86_400_000;
     let parsed = Timestamp::from_millisecond(millis).ok().filter(|_| (0..millis_max).contains(&millis));
@@ -141,7 +141,7 @@ pub(crate) fn timestamp(field: &'static str, millis: i64) -> Result<Timestamp> {
 fn check_product(product: &ProductView) -> Result {
     check_length("product.name", &product.name, 1, NAME_CHARS_MAX)?;
     check_length("product.brand", &product.brand, 0, NAME_CHARS_MAX)?;
-    product.image.as_deref().map_or(Ok(()), check_image)
+    product.image.as_deref().map_or(Ok(()), check_image_url)
 }
 
 /// Checks that a token or nonce is safe in a path, a header and an HTML attribute.
@@ -196,13 +196,13 @@ mod tests {
             "https://그림.example/a.jpg",
             &format!("https://img.example/{}", "a".repeat(IMAGE_URL_CHARS_MAX)),
         ] {
-            assert_eq!(check_image(url).map_err(|error| error.field), Err("product.image"), "{url}");
+            assert_eq!(check_image_url(url).map_err(|error| error.field), Err("product.image"), "{url}");
         }
     }
 
     #[test]
     fn a_number_is_letters_and_digits_within_bounds() {
-        let check = |text: &str, digits_only| voucher_code(&CodeView { text: text.into(), digits_only });
+        let check = |text: &str, digits_only| valid_code_without_spaces(&CodeView { text: text.into(), digits_only });
         assert_eq!(check("1234 5678 9012 3456", true).as_deref(), Ok("1234567890123456"));
         assert_eq!(check("ABCD 5678 EF", false).as_deref(), Ok("ABCD5678EF"));
         for (text, digits_only) in [
@@ -228,20 +228,20 @@ mod tests {
     #[test]
     fn a_zone_is_one_of_the_iana_database() {
         for name in ["Asia/Seoul", "Europe/Berlin", "America/Argentina/Buenos_Aires", "UTC"] {
-            assert!(zone(name).is_ok(), "{name}");
+            assert!(find_time_zone(name).is_ok(), "{name}");
         }
         for name in ["", "KST+9", "Asia/Atlantis", "Etc/Unknown", "+09:00", "../../etc/passwd"] {
-            assert_eq!(zone(name).map_err(|error| error.field), Err("zone"), "{name}");
+            assert_eq!(find_time_zone(name).map_err(|error| error.field), Err("zone"), "{name}");
         }
     }
 
     #[test]
     fn timestamps_must_be_valid_in_every_zone() {
         for millis in [0, 1_802_000_000_000, 253_402_000_000_000] {
-            assert!(timestamp("now", millis).is_ok(), "{millis}");
+            assert!(timestamp_from_millis("now", millis).is_ok(), "{millis}");
         }
         for millis in [-1, i64::MIN, i64::MAX, 253_402_300_799_999] {
-            assert_eq!(timestamp("now", millis).map_err(|error| error.field), Err("now"), "{millis}");
+            assert_eq!(timestamp_from_millis("now", millis).map_err(|error| error.field), Err("now"), "{millis}");
         }
     }
 }

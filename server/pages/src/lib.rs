@@ -8,7 +8,7 @@
 //!
 //! - **GET never changes anything**, because messengers fetch links to build previews. A gift is accepted or
 //!   transferred only by the POSTs in [`paths`]. Each carries the nonce that its page was rendered with, and a nonce is
-//!   valid once.
+//!   valid until the gift gets a new link.
 //! - **`Origin` is `null`** on those POSTs, because the pages send no referrer. The nonce, not a header, protects
 //!   against forged requests.
 //! - A POST that changes something returns a 303 to [`paths::gift_url`] ([`redirect_to_gift`]), so that a reload does
@@ -47,12 +47,13 @@ mod view;
 pub mod waiting_room;
 
 pub use check::{
-    CODE_CHARS_MAX, CONTACT_CHARS_MAX, Error, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, TRANSFER_NAME_CHARS_MAX, check_image,
+    CODE_CHARS_MAX, CONTACT_CHARS_MAX, Error, MESSAGE_CHARS_MAX, NAME_CHARS_MAX, TRANSFER_NAME_CHARS_MAX,
+    check_image_url,
 };
 pub use language::{Language, negotiate_language};
 pub use page::Page;
 pub use render::{redirect_to_gift, render_failure, render_gift, render_transfer_confirmation, render_transfer_form};
 pub use view::{
-    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, GiftView, Notice, ProductView, TransferField,
-    TransferView,
+    CodeView, ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, GiftState, GiftView, NoChangeNotice,
+    ProductView, TransferField, TransferView,
 };

@@ -6,7 +6,7 @@
 //! | [`ACCEPT`] | POST | nonce | accepts the gift, then [`crate::redirect_to_gift`] |
 //! | [`TRANSFER`] | GET | | [`crate::render_transfer_form`], the empty form |
 //! | [`TRANSFER`] | POST | nonce, name, contact | [`crate::render_transfer_confirmation`]; changes nothing |
-//! | [`CONFIRM`] | POST | the same | transfers the gift, then [`crate::redirect_to_gift`] |
+//! | [`CONFIRM_TRANSFER`] | POST | the same | transfers the gift, then [`crate::redirect_to_gift`] |
 //!
 //! A POST to [`TRANSFER`] returns the form again if the input is invalid, or if [`EDIT_FIELD`] is set.
 //!
@@ -22,7 +22,7 @@ pub const ACCEPT: &str = "/g/{token}/accept";
 /// The transfer form, and its target, which shows the confirmation page.
 pub const TRANSFER: &str = "/g/{token}/transfer";
 /// The target of the confirmation form.
-pub const CONFIRM: &str = "/g/{token}/transfer/confirm";
+pub const CONFIRM_TRANSFER: &str = "/g/{token}/transfer/confirm";
 
 /// Form field: the nonce, a single-use value with which the page was rendered.
 pub const NONCE_FIELD: &str = "nonce";
@@ -61,7 +61,7 @@ pub(crate) fn transfer_url(base: &str, token: &str, language: Language) -> Strin
 }
 
 pub(crate) fn confirm_url(base: &str, token: &str, language: Language) -> String {
-    url_of(CONFIRM, base, token, language)
+    url_of(CONFIRM_TRANSFER, base, token, language)
 }
 
 fn url_of(route: &str, base: &str, token: &str, language: Language) -> String {

@@ -17,8 +17,8 @@ use crate::templates::{
 };
 use crate::texts::{Texts, fill_placeholders};
 use crate::view::{
-    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, GiftView, Notice, ProductView, TransferField,
-    TransferView,
+    CodeView, ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, GiftState, GiftView, NoChangeNotice,
+    ProductView, TransferField, TransferView,
 };
 use crate::{Language, paths};
 
@@ -26,10 +26,10 @@ use crate::{Language, paths};
 /// the view is invalid.
 pub fn render_gift(view: &GiftView) -> Result<Page, Error> {
     check::gift_view(view)?;
-    let zone = check::zone(&view.zone)?;
+    let zone = check::find_time_zone(&view.zone)?;
     let texts = Texts::of(view.language);
-    let parse_expiry = |at: i64| check::timestamp("state.expires_at", at);
-    let parse_end_time = |at: i64| check::timestamp("state.at", at);
+    let parse_expiry = |at: i64| check::timestamp_from_millis("state.expires_at", at);
+    let parse_end_time = |at: i64| check::timestamp_from_millis("state.at", at);
     match &view.state {
         GiftState::NotSentYet => status_page(view, 200, texts.not_yet, texts.not_yet_text, None),
         GiftState::Arrived { expires_at } => arrived_page(view, &zone, parse_expiry(*expires_at)?),
@@ -92,8 +92,8 @@ pub fn render_transfer_form(view: &TransferView) -> Result<Page, Error> {
 }
 
 /// Renders the confirmation page of a transfer. Fails if a field of the view is invalid.
-pub fn render_transfer_confirmation(view: &ConfirmView) -> Result<Page, Error> {
-    check::confirm_view(view)?;
+pub fn render_transfer_confirmation(view: &ConfirmTransferView) -> Result<Page, Error> {
+    check::confirm_transfer_view(view)?;
     let mut frame = Frame::new(&view.seller, view.language, "form", Texts::of(view.language).confirm.to_owned());
     frame.warns_against_sharing = true;
     let body = ConfirmPage {
@@ -110,13 +110,17 @@ pub fn render_transfer_confirmation(view: &ConfirmView) -> Result<Page, Error> {
 }
 
 /// Renders an error page.
-pub fn render_failure(seller: &str, language: Language, failure: Failure) -> Page {
+pub fn render_failure(seller: &str, language: Language, failure: ErrorPageKind) -> Page {
     let texts = Texts::of(language);
     let (status, heading, text, retry_after_s) = match failure {
-        Failure::NotFound => (404, texts.not_found, texts.not_found_text, None),
-        Failure::BadRequest => (400, texts.bad_request, texts.bad_request_text, None),
-        Failure::TooManyRequests { retry_after_s } => (429, texts.too_many, texts.too_many_text, Some(retry_after_s)),
-        Failure::Unavailable { retry_after_s } => (503, texts.unavailable, texts.unavailable_text, Some(retry_after_s)),
+        ErrorPageKind::NotFound => (404, texts.not_found, texts.not_found_text, None),
+        ErrorPageKind::BadRequest => (400, texts.bad_request, texts.bad_request_text, None),
+        ErrorPageKind::TooManyRequests { retry_after_s } => {
+            (429, texts.too_many, texts.too_many_text, Some(retry_after_s))
+        }
+        ErrorPageKind::Unavailable { retry_after_s } => {
+            (503, texts.unavailable, texts.unavailable_text, Some(retry_after_s))
+        }
     };
     let text = fill_placeholders(text, &[("seconds", &retry_after_s.unwrap_or_default().to_string())]);
     let frame = Frame::new(seller, language, "over", heading.to_owned());
@@ -169,7 +173,7 @@ fn accepted_page(
         product: &view.product,
         price: view.product.price_won.map(|won| fill_placeholders(texts.won, &[("won", &format_with_commas(won))])),
         message: view.message.trim(),
-        symbols: check::encode_barcodes(&check::voucher_code(code)?, code.digits_only)?,
+        symbols: check::encode_barcodes(&check::valid_code_without_spaces(code)?, code.digits_only)?,
         code: code.text.trim(),
         transfer_url: can_transfer.then(|| paths::transfer_url(&view.base_url, &view.token, view.language)),
         time_left: time_left_text(view, zone, expires_at)?,
@@ -185,13 +189,18 @@ fn status_page(
     status: u16,
     heading: &'static str,
     text: &str,
-    when: Option<(&'static str, Vec<FormattedTime>)>,
+    labeled_end_time: Option<(&'static str, Vec<FormattedTime>)>,
 ) -> Result<Page, Error> {
     let mut frame = Frame::new(&view.seller, view.language, "over", heading.to_owned());
     frame.language_switch = Some(LanguageSwitch::to_other_language(view.language, |other| {
         paths::gift_url(&view.base_url, &view.token, other)
     }));
-    render_page(status, view.language, None, &StatusPage { frame, heading, text: text.to_owned(), when })
+    render_page(
+        status,
+        view.language,
+        None,
+        &StatusPage { frame, heading, text: text.to_owned(), when: labeled_end_time },
+    )
 }
 
 /// Builds the frame of a gift page. A whole chat room may see the link preview, so it has only the sender's given name
@@ -217,7 +226,7 @@ fn gift_frame(view: &GiftView) -> Frame<'_> {
 
 fn time_left_text(view: &GiftView, zone: &TimeZone, expires_at: Timestamp) -> Result<String, Error> {
     let texts = Texts::of(view.language);
-    Ok(match dates::days_left(check::timestamp("now", view.now)?, expires_at, zone) {
+    Ok(match dates::days_left(check::timestamp_from_millis("now", view.now)?, expires_at, zone) {
         // The caller decides when a gift is expired. It may briefly be past its deadline before that.
         ..=0 => texts.last_day.to_owned(),
         1 => texts.one_day_left.to_owned(),
@@ -233,10 +242,10 @@ fn with_sender_name(view: &GiftView, named: &str, unnamed: &str) -> String {
     }
 }
 
-fn notice_text(notice: Notice, texts: &'static Texts) -> &'static str {
+fn notice_text(notice: NoChangeNotice, texts: &'static Texts) -> &'static str {
     match notice {
-        Notice::StaleForm => texts.stale,
-        Notice::Unavailable => texts.unavailable_now,
+        NoChangeNotice::StaleForm => texts.stale,
+        NoChangeNotice::Unavailable => texts.unavailable_now,
     }
 }
 

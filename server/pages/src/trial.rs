@@ -20,7 +20,7 @@ pub const QR_BYTES_MAX: usize = 64;
 
 /// Returns the width of a QR code in squares, and the SVG path of its dark squares. Returns `None` if the text is too
 /// long for a QR code.
-pub fn draw_qr(code: &str) -> Option<(usize, String)> {
+pub fn qr_width_and_svg_path(code: &str) -> Option<(usize, String)> {
     crate::barcodes::draw_qr(code).ok().map(|drawing| (drawing.width, drawing.path))
 }
 

@@ -27,10 +27,10 @@ pub struct GiftView {
     /// The sender's message: up to [`crate::MESSAGE_CHARS_MAX`] characters, possibly empty. Line breaks are kept.
     pub message: String,
     pub state: GiftState,
-    /// The single-use value for the page's forms: 1 to 128 of `A-Z a-z 0-9 - _`.
+    /// The value that protects the page's forms: 1 to 128 of `A-Z a-z 0-9 - _`.
     pub nonce: String,
     /// The reason why the page is shown again after a POST.
-    pub notice: Option<Notice>,
+    pub notice: Option<NoChangeNotice>,
 }
 
 /// The product of a gift.
@@ -40,7 +40,7 @@ pub struct ProductView {
     pub name: String,
     /// Up to [`crate::NAME_CHARS_MAX`] characters, possibly empty.
     pub brand: String,
-    /// An image URL that passes [`crate::check_image`].
+    /// An image URL that passes [`crate::check_image_url`].
     pub image: Option<String>,
     /// The value in won. It is shown with the voucher, where the shop needs it, and not before the gift is accepted.
     pub price_won: Option<u64>,
@@ -96,7 +96,7 @@ impl std::fmt::Debug for CodeView {
 
 /// The reason why a page is shown again after a POST that changed nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Notice {
+pub enum NoChangeNotice {
     /// The form's nonce is out of date. The user should submit it again.
     StaleForm,
     /// The action certainly had no effect, and may succeed soon. After an unknown outcome, the server shows the gift's
@@ -120,7 +120,7 @@ pub struct TransferView {
     /// As in [`GiftView`].
     pub nonce: String,
     /// As in [`GiftView`].
-    pub notice: Option<Notice>,
+    pub notice: Option<NoChangeNotice>,
     /// The new recipient's name, as typed; empty at first.
     pub name: String,
     /// Phone number or e-mail address, as typed; empty at first.
@@ -131,7 +131,7 @@ pub struct TransferView {
 
 /// The confirmation page of a transfer.
 #[derive(Debug, Clone)]
-pub struct ConfirmView {
+pub struct ConfirmTransferView {
     /// As in [`GiftView`].
     pub token: String,
     /// As in [`GiftView`].
@@ -181,7 +181,7 @@ pub enum FieldProblem {
 
 /// The kind of an error page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Failure {
+pub enum ErrorPageKind {
     /// 404: no gift has this token.
     NotFound,
     /// 400: a form that the page cannot have sent.

@@ -3,8 +3,8 @@
 mod view;
 
 use pages::{
-    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, Language, Notice, Page, TransferField,
-    TransferView,
+    CodeView, ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, GiftState, Language, NoChangeNotice, Page,
+    TransferField, TransferView,
 };
 use view::{EXPIRES_AT, NONCE, NUMBER, TOKEN, arrived, product, with};
 
@@ -45,8 +45,8 @@ fn transfer() -> TransferView {
     }
 }
 
-fn confirm() -> ConfirmView {
-    ConfirmView {
+fn confirm() -> ConfirmTransferView {
+    ConfirmTransferView {
         token: TOKEN.into(),
         base_url: pages::paths::BASE.into(),
         seller: "달빛 <상점>".into(),
@@ -63,10 +63,10 @@ fn all() -> Vec<Page> {
     pages.push(pages::render_transfer_form(&transfer()).unwrap());
     pages.push(pages::render_transfer_confirmation(&confirm()).unwrap());
     for failure in [
-        Failure::NotFound,
-        Failure::BadRequest,
-        Failure::TooManyRequests { retry_after_s: 7 },
-        Failure::Unavailable { retry_after_s: 7 },
+        ErrorPageKind::NotFound,
+        ErrorPageKind::BadRequest,
+        ErrorPageKind::TooManyRequests { retry_after_s: 7 },
+        ErrorPageKind::Unavailable { retry_after_s: 7 },
     ] {
         pages.push(pages::render_failure("달빛 <상점>", Language::Korean, failure));
     }
@@ -83,7 +83,7 @@ fn every_page_names_the_seller() {
     for page in all() {
         assert!(page.body.contains(r#"class="seller">달빛 "#) && !page.body.contains("<상점>"), "{}", page.body);
     }
-    let unnamed = pages::render_failure("", Language::Korean, Failure::NotFound);
+    let unnamed = pages::render_failure("", Language::Korean, ErrorPageKind::NotFound);
     assert!(!unnamed.body.contains(r#"class="seller""#));
 }
 
@@ -177,7 +177,7 @@ fn user_input_is_escaped() {
     (form.name, form.contact) = (hostile.into(), hostile.into());
     let page = pages::render_transfer_form(&form).unwrap();
     assert_eq!((page.body.matches(escaped).count(), page.body.contains("<script")), (2, false));
-    let page = pages::render_transfer_confirmation(&ConfirmView {
+    let page = pages::render_transfer_confirmation(&ConfirmTransferView {
         name: hostile.into(),
         contact: hostile.into(),
         ..confirm()
@@ -230,7 +230,8 @@ fn forms_post_to_their_route_with_the_nonce_and_in_the_language_of_the_page() {
     assert!(page.body.contains(&format!(r#"method="post" action="/g/{TOKEN}/transfer/confirm?lang=ko""#)));
     assert!(page.body.contains(&format!(r#"formaction="/g/{TOKEN}/transfer?lang=ko" name="edit""#)));
     // A page that is shown again explains why.
-    for (notice, text) in [(Notice::StaleForm, "한 번 더 눌러"), (Notice::Unavailable, "잠시 뒤에")] {
+    for (notice, text) in [(NoChangeNotice::StaleForm, "한 번 더 눌러"), (NoChangeNotice::Unavailable, "잠시 뒤에")]
+    {
         let page = pages::render_gift(&pages::GiftView { notice: Some(notice), ..arrived() }).unwrap();
         assert!(page.body.contains(text) && page.body.contains(r#"role="alert""#));
         let page = pages::render_transfer_form(&TransferView { notice: Some(notice), ..transfer() }).unwrap();
@@ -288,10 +289,10 @@ fn an_error_is_shown_beside_its_field_with_the_expected_value() {
 fn failures_have_their_status_and_retry_after() {
     for language in Language::ALL {
         for (failure, status, retry_after) in [
-            (Failure::NotFound, 404, None),
-            (Failure::BadRequest, 400, None),
-            (Failure::TooManyRequests { retry_after_s: 30 }, 429, Some("30")),
-            (Failure::Unavailable { retry_after_s: 5 }, 503, Some("5")),
+            (ErrorPageKind::NotFound, 404, None),
+            (ErrorPageKind::BadRequest, 400, None),
+            (ErrorPageKind::TooManyRequests { retry_after_s: 30 }, 429, Some("30")),
+            (ErrorPageKind::Unavailable { retry_after_s: 5 }, 503, Some("5")),
         ] {
             let page = pages::render_failure("달빛 <상점>", language, failure);
             assert_eq!((page.status, page.header("retry-after")), (status, retry_after));

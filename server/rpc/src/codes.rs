@@ -28,7 +28,7 @@ pub fn parse_code_field(text: &str) -> Result<Code, Error> {
 
 /// Parses a code after normalizing its characters.
 pub fn parse(text: &str) -> Result<Code, CodeError> {
-    gifticon::parse(&input::text::normalize_ascii(text))
+    gifticon::parse(&input::text::fold_lookalikes_and_trim(text))
 }
 
 #[cfg(test)]

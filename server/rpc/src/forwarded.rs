@@ -21,7 +21,7 @@ use futures::{StreamExt, stream};
 use http::HeaderValue;
 use http::header::AUTHORIZATION;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply};
 use node::error::Error;
 use node::ports::{BodyMeter, FORWARD_PATH};
@@ -101,9 +101,9 @@ impl ForwardedStream {
         let mut headers: http::HeaderMap = metadata.into_headers();
         let node_authorization: Option<HeaderValue> = match Caller::from_extensions(&extensions) {
             Caller::Node(_) => headers.remove(AUTHORIZATION),
-            Caller::Anonymous => None,
+            Caller::NoKeyRequired => None,
             // The calls on the stream are not authorized or audited again, so not even an operator may send them.
-            _ => return Err(Error::Forbidden { why: "only a node may forward calls".into() }),
+            _ => return Err(Error::ResourceDenied { why: "only a node may forward calls".into() }),
         };
         let (Some(meter), Some(drain)) = (extensions.remove::<BodyMeter>(), extensions.remove::<ConnectionDrain>())
         else {
@@ -187,10 +187,12 @@ impl ForwardedStream {
         // bytes for it, because the gateway rejects that request before decoding.
         let meter: BodyMeter = self
             .meter
-            .detach_message(node::ports::check_list_limits(handler.declaration.request, &item.request).unwrap_or(0))
+            .move_message_to_own_meter(
+                node::ports::check_repeated_field_limits(handler.declaration.request, &item.request).unwrap_or(0),
+            )
             .ok()?;
         let caller: Caller = self.caller_of(&item)?;
-        let call: Call = Call::from_forwarded(&item, node.config().call_timeout);
+        let call: CallContext = CallContext::from_forwarded(&item, node.config().call_timeout);
         let guards = (meter, self.connection_calls.token());
         let (gateway, address, ForwardedCall { id, request, .. }) = (self.gateway.clone(), self.address, item);
         let task: AbortHandle = self.running.spawn(async move {
@@ -207,10 +209,10 @@ impl ForwardedStream {
     fn caller_of(&self, item: &ForwardedCall) -> Option<Caller> {
         let keys = self.gateway.node.api_keys();
         let Some(secret) = &self.node_authorization else {
-            if keys.has_file() {
+            if keys.has_keys_file() {
                 node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
             }
-            return Some(Caller::Anonymous);
+            return Some(Caller::NoKeyRequired);
         };
         matches!(keys.identify_caller(Some(secret.as_bytes())), Ok(CallerIdentity::Node))
             .then(|| Caller::Node(intern_key_id(&item.api_key_id)))
@@ -235,7 +237,7 @@ impl ForwardedStream {
 
     /// Returns the next part of a reply, and queues the rest.
     fn next_part(&mut self, mut reply: ForwardedReply) -> ForwardedReply {
-        let Some(part) = reply.split_part() else { return reply };
+        let Some(part) = reply.split_off_first_part() else { return reply };
         self.unsent_remainders.push_back(reply);
         part
     }

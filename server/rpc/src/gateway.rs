@@ -11,7 +11,7 @@ use domain::triggers::{GIFT_SEND_CHECK_TOPIC, GIFT_SEND_TOPIC};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::security::api_keys::Role;
 use prost::Message;
@@ -71,19 +71,19 @@ impl Gateway {
         caller: &Caller,
         address: Option<IpAddr>,
         mut message: Bytes,
-        call: Call,
+        call: CallContext,
     ) -> Result<Bytes, Error> {
-        node::ports::check_list_limits(handler.declaration.request, &message)?;
+        node::ports::check_repeated_field_limits(handler.declaration.request, &message)?;
         check_scope(caller, handler, &message)?;
         check_content(caller, handler, &message)?;
-        if caller.is_customer() {
+        if caller.is_end_user() {
             message = self.commerce.restrict_to_own_records(caller, handler.declaration.name, message).await?;
         }
         // An old client does not send the settings that were added later, and would otherwise reset them.
         if handler.declaration.name == PutSaleRequest::METHOD {
             message = Box::pin(crate::old_clients::keep_unknown_sale_settings(&self.handlers, message, call)).await?;
         }
-        let purchase = self.user_rate_limits.count_purchase(caller, handler.declaration.name)?;
+        let purchase = self.user_rate_limits.try_count_if_purchase(caller, handler.declaration.name)?;
         let answer = if audit::is_audited(handler.declaration, caller, call) {
             Box::pin(self.run_audited(handler, caller, address, message, call)).await
         } else {
@@ -102,10 +102,10 @@ impl Gateway {
         caller: &Caller,
         address: Option<IpAddr>,
         message: Bytes,
-        call: Call,
+        call: CallContext,
     ) -> Result<Bytes, Error> {
         let details = self.audit.describe_request(handler, message.clone(), &self.handlers, call).await;
-        let entry = self.audit.with_caller(
+        let entry = self.audit.entry_with_caller_and_node(
             caller,
             address,
             AuditEntry { method: handler.declaration.name.to_owned(), ..details },
@@ -125,41 +125,46 @@ impl Gateway {
         handler: &'a CallHandler,
         caller: &'a Caller,
         message: Bytes,
-        call: Call,
+        call: CallContext,
     ) -> BoxFuture<'a, Result<Bytes, Error>> {
         let call = call.with_api_key_id(caller.key_id());
         let is_marketer = caller.role() == Some(Role::Marketer);
-        match is_marketer.then(|| staff::topic_rule(handler.declaration)) {
+        match is_marketer.then(|| staff::marketer_topic_rule(handler.declaration)) {
             Some(TopicRule::Sale) => sale_topics::put_sale_as_marketer(&self.handlers, caller, message, call).boxed(),
             Some(TopicRule::Schedule) => {
                 marketer_restarts::schedule_as_marketer(&self.handlers, caller, message, call).boxed()
             }
-            _ => handler.answer(message, call),
+            _ => handler.answer_without_caller_check(message, call),
         }
     }
 
     /// Returns the handler of a call that one of this node's web pages, such as the console, makes for `caller`, if the
     /// caller may make it.
-    pub fn authorize(&self, path: &str, caller: &Caller, message: &Bytes) -> Result<&CallHandler, Error> {
+    pub fn find_handler_if_authorized(
+        &self,
+        path: &str,
+        caller: &Caller,
+        message: &Bytes,
+    ) -> Result<&CallHandler, Error> {
         let handler = self.handlers.iter().find(|handler| handler.declaration.path == path);
         let handler = handler.ok_or_else(|| Error::NoSuchCall { what: format!("method {path}") })?;
         if let Some(role) = caller.role().filter(|role| !role.may_call(path)) {
-            return Err(Error::Denied { role: role.name(), method: path.trim_start_matches('/').into() });
+            return Err(Error::RoleDenied { role: role.name(), method: path.trim_start_matches('/').into() });
         }
-        node::ports::check_list_limits(handler.declaration.request, message)?;
+        node::ports::check_repeated_field_limits(handler.declaration.request, message)?;
         check_scope(caller, handler, message)?;
         check_content(caller, handler, message)?;
         Ok(handler)
     }
 
-    /// Answers an [authorized](Self::authorize) call that is part of an [audited action](Self::run_audited_action), and
-    /// therefore has no audit entry of its own.
+    /// Answers an [authorized](Self::find_handler_if_authorized) call that is part of an [audited
+    /// action](Self::run_audited_action), and therefore has no audit entry of its own.
     pub async fn answer_unaudited(
         &self,
         handler: &CallHandler,
         caller: &Caller,
         message: Bytes,
-        call: Call,
+        call: CallContext,
     ) -> Result<Bytes, Error> {
         let answer = self.run_handler(handler, caller, message, call).await?;
         restrict_response(caller, handler, answer)
@@ -174,8 +179,8 @@ impl Gateway {
         details: AuditEntry,
         action: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let entry = self.audit.with_caller(caller, address, details);
-        self.audit.run_audited(entry, Call::with_timeout(self.node.config().call_timeout), action).await
+        let entry = self.audit.entry_with_caller_and_node(caller, address, details);
+        self.audit.run_audited(entry, CallContext::with_timeout(self.node.config().call_timeout), action).await
     }
 
     /// Returns a future that resolves when the caller loses its rights, or `None` if it cannot lose them.
@@ -186,7 +191,7 @@ impl Gateway {
                 Some(key.revoked.clone().cancelled_owned().map(move |()| Error::Unauthenticated { why }).boxed())
             }
             Caller::User(token) => Some(self.commerce.wait_for_session_end(token.clone())),
-            Caller::Public(_) | Caller::Anonymous | Caller::Node(_) => None,
+            Caller::Public(_) | Caller::NoKeyRequired | Caller::Node(_) => None,
         }
     }
 }
@@ -195,7 +200,7 @@ impl Gateway {
 fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
     match caller.role() {
         Some(Role::Reader) => reader_role::check_request(handler.declaration.name, message),
-        _ if caller.is_staff() => staff::check_request(caller, handler.declaration, message),
+        _ if caller.is_marketer_or_support() => staff::check_request(caller, handler.declaration, message),
         _ => Ok(()),
     }
 }
@@ -204,29 +209,29 @@ fn check_content(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Res
 fn restrict_response(caller: &Caller, handler: &CallHandler, response: Bytes) -> Result<Bytes, Error> {
     match caller.role() {
         Some(Role::Reader) => reader_role::restrict_response(handler.declaration.name, response),
-        _ if caller.is_staff() => staff::restrict_response(caller, handler.declaration, response),
+        _ if caller.is_marketer_or_support() => staff::restrict_response(caller, handler.declaration, response),
         _ => Ok(response),
     }
 }
 
 /// Rejects a declared call outside the caller's namespaces and topics.
 fn check_scope(caller: &Caller, handler: &CallHandler, message: &Bytes) -> Result<(), Error> {
-    if caller.key_scope().is_none() && !caller.is_customer() {
+    if caller.key_scope().is_none() && !caller.is_end_user() {
         return Ok(());
     }
     match handler.declaration.name {
-        GetLinkRequest::METHOD => caller.check_any_topic(GIFT_LINK_TOPICS)?,
-        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_any_topic(&[GIFT_SEND_TOPIC])?,
+        GetLinkRequest::METHOD => caller.check_allows_any_topic(GIFT_LINK_TOPICS)?,
+        BeginSendRequest::METHOD | ReportMailRequest::METHOD => caller.check_allows_any_topic(&[GIFT_SEND_TOPIC])?,
         BatchBeginSendRequest::METHOD => {
-            caller.check_any_topic(&[GIFT_SEND_TOPIC])?;
+            caller.check_allows_any_topic(&[GIFT_SEND_TOPIC])?;
             // The handler rejects a message that cannot be decoded.
             let batch = BatchBeginSendRequest::decode(message.clone()).unwrap_or_default();
-            return batch.items.iter().try_for_each(|item| caller.check_namespace(&item.namespace));
+            return batch.items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace));
         }
         _ => {}
     }
     match handler.namespace_of_request(message)? {
-        Some(namespace) => caller.check_namespace(&namespace),
-        None => caller.check_all_namespaces(),
+        Some(namespace) => caller.check_namespace_access(&namespace),
+        None => caller.check_allows_all_namespaces(),
     }
 }

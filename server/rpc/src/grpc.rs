@@ -17,7 +17,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward::BytesCodec;
 use node::error::Error;
 use node::ports::GRPC_PREFIX_BYTES;
@@ -36,7 +36,7 @@ use crate::{gzip, with_gzip};
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
 
 /// Returns a router with a route for each declared call.
-pub fn router(gateway: &Arc<Gateway>) -> Router {
+pub fn declared_calls_router(gateway: &Arc<Gateway>) -> Router {
     gateway.handlers.iter().fold(Router::new(), |router, handler| {
         let path = handler.declaration.path;
         let gateway = gateway.clone();
@@ -86,7 +86,7 @@ where
 /// requests hold only ids, so the size limit is small.
 ///
 /// A generated service could serve it too, but would compile a stub for each of its declared calls.
-pub fn watch_router<In, Out, S>(
+pub fn server_streaming_router<In, Out, S>(
     path: &'static str,
     handle: impl Fn(Caller, In) -> BoxFuture<'static, Result<S, Error>> + Clone + Send + Sync + 'static,
 ) -> Router
@@ -108,7 +108,7 @@ where
     let serve = move |request: HttpRequest| {
         let method = method.clone();
         async move {
-            let mut grpc = with_gzip!(tonic::server::Grpc::new(BytesCodec), gzip::CUSTOMER_REQUEST_BYTES_MAX);
+            let mut grpc = with_gzip!(tonic::server::Grpc::new(BytesCodec), gzip::END_USER_REQUEST_BYTES_MAX);
             Ok::<_, Infallible>(grpc.server_streaming(method, request).await)
         }
         .boxed()
@@ -137,12 +137,12 @@ async fn serve_unary(gateway: &Gateway, handler: &CallHandler, request: HttpRequ
     let config = gateway.node.config();
     let bytes_max: usize = match headers.get("grpc-encoding").map(HeaderValue::as_bytes) {
         None | Some(b"identity") => config.message_bytes_max,
-        Some(b"gzip") => gzip::limit_for(&caller, config.message_bytes_max),
+        Some(b"gzip") => gzip::decompressed_bytes_max(&caller, config.message_bytes_max),
         Some(other) => return Err(unsupported_encoding(other)),
     };
     let message: Bytes = read_single_message(body, bytes_max).await?;
     let address: Option<IpAddr> = client_address_of(&gateway.node, &extensions, &headers);
-    let call: Call = Call::new(&MetadataMap::from_headers(headers), config.call_timeout);
+    let call: CallContext = CallContext::new(&MetadataMap::from_headers(headers), config.call_timeout);
     answer_encoded(gateway, handler, caller, address, message, call).await.map(|message| success_response(&message))
 }
 
@@ -153,9 +153,10 @@ pub(crate) async fn answer_encoded(
     caller: Caller,
     address: Option<IpAddr>,
     message: Bytes,
-    call: Call,
+    call: CallContext,
 ) -> Result<Bytes, Status> {
-    let handle = async |message: Bytes, call: Call| gateway.answer(handler, &caller, address, message, call).await;
+    let handle =
+        async |message: Bytes, call: CallContext| gateway.answer(handler, &caller, address, message, call).await;
     crate::calls::answer_within_deadline(handler.declaration.name, message, call, handle).await
 }
 

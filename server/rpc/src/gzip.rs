@@ -7,7 +7,7 @@ use flate2::bufread::MultiGzDecoder;
 use crate::auth::caller::Caller;
 
 /// The largest decompressed request of a signed-in user or a public caller.
-pub const CUSTOMER_REQUEST_BYTES_MAX: usize = 64 << 10;
+pub const END_USER_REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// The reason why a request could not be decompressed.
 #[derive(Debug, thiserror::Error)]
@@ -19,11 +19,11 @@ pub enum Error {
 }
 
 /// Returns the limit for this caller's decompressed requests. `bytes_max` is the limit for a caller with an API key.
-pub(crate) fn limit_for(caller: &Caller, bytes_max: usize) -> usize {
+pub(crate) fn decompressed_bytes_max(caller: &Caller, bytes_max: usize) -> usize {
     match caller {
-        Caller::User(_) | Caller::Public(_) => bytes_max.min(CUSTOMER_REQUEST_BYTES_MAX),
-        // `Anonymous` needs no API key for this call, whereas `Public` lacks one and may make only public calls.
-        Caller::ApiKey(_) | Caller::Node(_) | Caller::Anonymous => bytes_max,
+        Caller::User(_) | Caller::Public(_) => bytes_max.min(END_USER_REQUEST_BYTES_MAX),
+        // `NoKeyRequired` needs no API key for this call, whereas `Public` lacks one and may make only public calls.
+        Caller::ApiKey(_) | Caller::Node(_) | Caller::NoKeyRequired => bytes_max,
     }
 }
 

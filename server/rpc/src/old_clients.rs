@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::status::Reason;
 use prost::Message;
@@ -20,7 +20,7 @@ use crate::calls::{CallHandler, decode_request};
 pub(crate) async fn keep_unknown_sale_settings(
     calls: &[Arc<CallHandler>],
     message: Bytes,
-    call: Call,
+    call: CallContext,
 ) -> Result<Bytes, Error> {
     let mut request: PutSaleRequest = decode_request(message.clone())?;
     // 0 means that a field is not set.
@@ -30,7 +30,7 @@ pub(crate) async fn keep_unknown_sale_settings(
     let get = CallHandler::find::<GetSaleRequest>(calls);
     let get_request =
         GetSaleRequest { namespace: request.namespace.clone(), sale_id: sale.id.clone(), ..Default::default() };
-    let response = match get.answer(get_request.encode_to_vec().into(), call).await {
+    let response = match get.answer_without_caller_check(get_request.encode_to_vec().into(), call).await {
         // PutSale has its own errors for these.
         Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => return Ok(message),
         response => GetSaleResponse::decode(response?).map_err(|error| Error::Internal(error.to_string()))?,

@@ -6,7 +6,7 @@
 use std::fmt::Debug;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::deadline::is_out_of_time;
 use node::error::Error;
@@ -80,7 +80,7 @@ pub type ScannedRows<T> = Vec<(String, Option<T>)>;
 
 /// Lets the other nodes read this list. Call it once, when the handlers are created.
 pub fn register_list<L: PagedList>(node: &Node) {
-    node.queries().serve::<PagePartQuery<L>>();
+    node.queries().register::<PagePartQuery<L>>();
 }
 
 /// Returns a page of a list, and the token of the next page, which is empty after the last one. The page has every
@@ -90,14 +90,14 @@ pub async fn list<L: PagedList>(
     node: &Node,
     list: L,
     only_partition: Option<u32>,
-    call: Call,
+    call: CallContext,
     page_size: u32,
     page_token: &str,
 ) -> Result<(Vec<L::Item>, String), Error> {
     let mut violations = Violations::new();
     let mut budget = PageBudget::new(violations.check_page_size("page_size", page_size));
     let mut position = PageStart::parse_token(&mut violations, "page_token", page_token, node.partitions().len());
-    violations.finish(())?;
+    violations.into_result(())?;
     let mut remaining_partitions = match only_partition {
         Some(number) => {
             let partition = node.partition(number)?;
@@ -240,11 +240,11 @@ mod tests {
         let page = PageStart { partition: 3, after: "a.b".into() };
         let mut violations = Violations::new();
         assert_eq!(PageStart::parse_token(&mut violations, "page_token", &page_token_of(&page), 4), page);
-        assert!(violations.finish(()).is_ok());
+        assert!(violations.into_result(()).is_ok());
         for wrong in ["4.x", "x", ".", "-1.x"] {
             let mut violations = Violations::new();
             PageStart::parse_token(&mut violations, "page_token", wrong, 4);
-            assert!(violations.finish(()).is_err(), "{wrong}");
+            assert!(violations.into_result(()).is_err(), "{wrong}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use prost::Message;
 
 /// The maximum size of the items in one response. The rest of the 3 MiB is for the other fields.
-pub const LISTED_BYTES_MAX: usize = (3 << 20) - (64 << 10);
+pub const RESPONSE_ITEMS_BYTES_MAX: usize = (3 << 20) - (64 << 10);
 
 /// The encoding overhead of one list item.
 const ITEM_OVERHEAD_BYTES: usize = 6;
@@ -19,7 +19,7 @@ pub struct PageBudget {
 impl PageBudget {
     /// Returns the capacity of an empty page for this many items.
     pub fn new(items: usize) -> PageBudget {
-        PageBudget { items_left: items, bytes_left: LISTED_BYTES_MAX, has_items: false }
+        PageBudget { items_left: items, bytes_left: RESPONSE_ITEMS_BYTES_MAX, has_items: false }
     }
 
     /// Counts the item if it fits, and returns whether it did. The first item fits regardless of its size.
@@ -40,13 +40,13 @@ impl PageBudget {
     /// Returns the cursor of the last added item, after which the next page begins.
     pub fn fill<P, T: Message>(&mut self, page: &mut Vec<T>, items: impl IntoIterator<Item = (P, T)>) -> Option<P> {
         let mut last = None;
-        for (position, item) in items {
+        for (cursor, item) in items {
             if !self.try_add(&item) {
                 self.items_left = 0;
                 break;
             }
             page.push(item);
-            last = Some(position);
+            last = Some(cursor);
         }
         last
     }

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use node::alerts::pending_alerts;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -38,7 +38,7 @@ const DELIVERY_ATTEMPTS: u32 = 100;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<WatermarkQuery>();
+    node.queries().register::<WatermarkQuery>();
 }
 
 /// Runs for as long as the node does, if `alerts.namespace` is set.
@@ -57,9 +57,11 @@ async fn schedule_until_stored(handler: &AlertHandler, namespace: &str, text: &s
     loop {
         let request = alert_request(&handler.node, namespace, text).await;
         for _ in 0..SCHEDULE_ATTEMPTS_PER_ID {
-            if let Ok(Ok(_)) =
-                timeout(CALL_TIMEOUT, handler.triggers.call_leader(request.clone(), Call::with_timeout(CALL_TIMEOUT)))
-                    .await
+            if let Ok(Ok(_)) = timeout(
+                CALL_TIMEOUT,
+                handler.triggers.handle_or_forward_to_leader(request.clone(), CallContext::with_timeout(CALL_TIMEOUT)),
+            )
+            .await
             {
                 return;
             }
@@ -87,7 +89,11 @@ async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::Schedule
     // After a jump of the leader's clock, the partition's time may stand still. A trigger that is due at the watermark
     // fires even then.
     let watermark = node
-        .query_partition(node.partition_of(namespace, &id), &WatermarkQuery {}, Call::with_timeout(POLL_INTERVAL))
+        .query_partition(
+            node.partition_of(namespace, &id),
+            &WatermarkQuery {},
+            CallContext::with_timeout(POLL_INTERVAL),
+        )
         .await;
     let due = watermark.map_or_else(|_| node.current_time(), Timestamp::from_millis);
     let at = v1::when::When::At(wire::timestamp_to_proto(due));
@@ -103,12 +109,17 @@ async fn alert_request(node: &Node, namespace: &str, text: &str) -> v1::Schedule
 }
 
 impl AnyNodeHandler<TestAlertRequest> for AlertHandler {
-    async fn handle_on_any_node(&self, _: &str, _: TestAlertRequest, call: Call) -> Result<TestAlertResponse, Error> {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        _: TestAlertRequest,
+        call: CallContext,
+    ) -> Result<TestAlertResponse, Error> {
         let namespace =
             self.node.config().alerts_namespace.clone().ok_or(Error::NotConfigured { what: "alerts.namespace" })?;
         let scheduled = self
             .triggers
-            .call_leader(alert_request(&self.node, &namespace, "this is a test alert").await, call)
+            .handle_or_forward_to_leader(alert_request(&self.node, &namespace, "this is a test alert").await, call)
             .await?;
         Ok(TestAlertResponse { namespace, id: scheduled.id })
     }

@@ -5,12 +5,12 @@
 use std::collections::BTreeMap;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Replica, backlog};
 use node::security::api_keys::KeyScope;
-use node::validate::{LABEL_VALUE_CHARS_MAX, RESERVED_PREFIX, Violations};
+use node::validate::{INTERNAL_NAME_PREFIX, LABEL_VALUE_CHARS_MAX, Violations};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read::{self, CampaignQuery};
@@ -21,7 +21,7 @@ use crate::topics::{TopicHandler, delivery};
 
 /// Lets the other nodes send the query of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<PartitionCampaignsQuery>();
+    node.queries().register::<PartitionCampaignsQuery>();
 }
 
 impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
@@ -29,11 +29,11 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::ListCampaignsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListCampaignsResponse, Error> {
         let mut v = Violations::new();
         // The other calls of this service accept `*` for all namespaces, so this one has to reject it itself.
-        let namespace = v.check_namespace("namespace", namespace.into());
+        let namespace = v.check_namespace_or_default("namespace", namespace.into());
         if !message.topic.is_empty() {
             v.check_topic("topic", &message.topic);
         }
@@ -43,7 +43,7 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         let size = v.check_page_size("page_size", message.page_size);
         let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
-        let (after_topic, after_name) = v.finish(after.unwrap_or_default())?;
+        let (after_topic, after_name) = v.into_result(after.unwrap_or_default())?;
         // The gateway has checked that the API key may use the request's topic. Without a topic, list only the key's
         // topics.
         let topics = match message.topic.is_empty() {
@@ -89,7 +89,7 @@ fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsR
         topic,
         waiting: sum.waiting,
         completed: sum.completed,
-        failed: sum.dead + sum.dropped,
+        failed: sum.dead + sum.dropped_dead_letters,
         cancelled: sum.cancelled,
         created: timestamp_field_from_ms(sum.created_ms),
         dead_lettered: sum.dead,
@@ -108,7 +108,7 @@ fn add_counts(sum: &mut Campaign, part: &Campaign) {
     sum.waiting += part.waiting;
     sum.dead += part.dead;
     sum.completed += part.completed;
-    sum.dropped += part.dropped;
+    sum.dropped_dead_letters += part.dropped_dead_letters;
     sum.cancelled += part.cancelled;
 }
 
@@ -157,7 +157,7 @@ impl Query for PartitionCampaignsQuery {
         let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
         let namespace = self.namespace.as_str();
         let scope = KeyScope { topics: self.topics.clone(), ..KeyScope::default() };
-        let is_listed_topic = |topic: &str| scope.allows_topic(topic) && !topic.starts_with(RESERVED_PREFIX);
+        let is_listed_topic = |topic: &str| scope.allows_topic(topic) && !topic.starts_with(INTERNAL_NAME_PREFIX);
         let topics_with_executor = delivery::topics_with_executor(&dispatch_state);
         let stored = replica.published_state().topics();
         let stored = stored.iter().filter(|topic| topic.namespace == namespace && !topic.deleted);
@@ -168,7 +168,7 @@ impl Query for PartitionCampaignsQuery {
             for (_, name) in topics_with_executor.iter().filter(|(served_namespace, _)| *served_namespace == namespace)
             {
                 *is_paused_by_topic.entry(name).or_default() |=
-                    read::paused_namespace(rows, namespace, name)?.is_some();
+                    read::namespace_whose_pause_applies(rows, namespace, name)?.is_some();
             }
             let topics = is_paused_by_topic.iter().filter(|(name, _)| is_listed_topic(name)).map(|(name, paused)| {
                 v1::CampaignTopic {

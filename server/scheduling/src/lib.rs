@@ -137,7 +137,7 @@ impl Scheduling {
     }
 
     /// Returns the routes of the methods whose callers send a stream.
-    pub fn stream_routes(&self) -> Router {
+    pub fn client_streaming_routes(&self) -> Router {
         let triggers = self.triggers.clone();
         let executors = self.executors.clone();
         let schedule = bidi_stream_router("/bosingak.v1.SchedulerService/ScheduleStream", move |request| {
@@ -151,7 +151,7 @@ impl Scheduling {
     }
 
     /// Returns the HTTP routes that are not declared.
-    pub fn http(&self, api: &HttpState) -> Router {
+    pub fn handwritten_http_routes(&self, api: &HttpState) -> Router {
         let triggers = api.with_handler(&self.triggers);
         let executors = api.with_handler(&self.executors);
         routes::LIST_TRIGGERS

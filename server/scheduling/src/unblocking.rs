@@ -4,12 +4,12 @@
 //! by itself, so the leader moves it by that millisecond.
 
 use futures::FutureExt;
-use leader::dues::NextEntry;
+use leader::due_times::NextEntry;
 use node::Node;
 use node::partition::{Partition, Replica};
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
@@ -27,7 +27,7 @@ pub(crate) async fn advance_clock_for_unblocked(node: Node, partition: Partition
             loop {
                 let now = node.clock().wall_time();
                 if has_just_unblocked_trigger(&replica, now) {
-                    node.clock().advance_to(now.after(UNBLOCK_DELAY));
+                    node.clock().advance_if_virtual(now.after(UNBLOCK_DELAY));
                 }
                 if progress.changed().await.is_err() {
                     return;
@@ -51,9 +51,9 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
             };
             let namespace = topic.namespace;
             let topic = Some(topic.name);
-            let states = vec![Outcome::Scheduled];
+            let states = vec![TriggerStatus::Scheduled];
             let query = ListQuery { namespace, topic, states, limit: count as usize, ..ListQuery::default() };
-            let page = read::list(rows, &query, Some(Cursor { lane, position: Position::end_of(now) }))?;
+            let page = read::list(rows, &query, Some(Cursor { lane, position: Position::last_possible_at(now) }))?;
             // `blocked_ms` is the time by which its links have delayed a trigger.
             if page.items.iter().any(|view| view.content.as_ref().is_some_and(|content| content.blocked_ms > 0)) {
                 return Ok(true);
@@ -69,11 +69,11 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
 /// Returns the number of triggers that have not fired and wait for their due time or for their links.
 pub fn count_unfired_triggers(replica: &Replica) -> u64 {
     let count_overdue_blocked = |rows: &dyn Read| -> Result<u64, StoreError> {
-        if !crate::bulk::has_blocked_trigger(rows, |_| true)? {
+        if !crate::bulk::has_blocked_trigger_in_topics(rows, |_| true)? {
             return Ok(0);
         }
         let counts = read::count_by_due_time(rows, Timestamp::MIN, read::meta(rows)?.watermark().after(UNBLOCK_DELAY))?;
         Ok(counts.into_iter().filter(|(_, lane, _)| lane.class() == Class::Blocked).map(|(.., count)| count).sum())
     };
-    replica.published_state().pending_trigger_count() + replica.read_local(count_overdue_blocked).unwrap_or(0)
+    replica.published_state().future_trigger_count() + replica.read_local(count_overdue_blocked).unwrap_or(0)
 }

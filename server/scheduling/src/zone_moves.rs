@@ -18,7 +18,7 @@
 
 use std::time::Duration;
 
-use domain::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoves};
+use domain::gift::{self, LocalTimeGift, TimeZoneMove, TimeZoneMoveBusiness};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
@@ -26,8 +26,8 @@ use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::time::zones::TimeZones;
-use node::validate::RESERVED_PREFIX;
-use scheduler::command::{Kind, LocalTime, Reschedule, When};
+use node::validate::INTERNAL_NAME_PREFIX;
+use scheduler::command::{CommandKind, LocalTime, Reschedule, When};
 use scheduler::read::{self, LocalTimeTrigger};
 use scheduler::reply::Reply;
 
@@ -127,10 +127,10 @@ impl ZoneMovePass<'_> {
             let mut moves = Vec::new();
             for (namespace, series) in page.into_iter().filter(|(_, series)| !series.settings.rule.zone.is_empty()) {
                 moves.push(async move {
-                    match crate::series::recalculate_next_date(node, replica, &namespace, &series.id).await {
+                    match crate::series::move_next_date_if_outdated(node, replica, &namespace, &series.id).await {
                         // The series was deleted meanwhile, or this node does not know its zone, which its timer
                         // reports.
-                        Err(Error::Domain { .. } | Error::Invalid(_)) => Ok(0),
+                        Err(Error::BusinessRefused { .. } | Error::Invalid(_)) => Ok(0),
                         moved => moved.map(u64::from),
                     }
                 });
@@ -150,7 +150,7 @@ impl ZoneMovePass<'_> {
             let (page, next) = self.replica.read_local(|rows| read::local_time_triggers(rows, after, PAGE_ROWS))?;
             let mut moves = Vec::new();
             // Internal triggers move with the record that owns them.
-            for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(RESERVED_PREFIX)) {
+            for trigger in page.into_iter().filter(|trigger| !trigger.id.starts_with(INTERNAL_NAME_PREFIX)) {
                 let LocalTimeTrigger { namespace, id, generation, resolved_due: resolved, local_time: local } = trigger;
                 if let Some((new_due_ms, local)) = self.resolve_again(&namespace, &id, resolved.as_millis(), local) {
                     let expected_generation = generation.number();
@@ -164,7 +164,7 @@ impl ZoneMovePass<'_> {
                         local_time: local,
                         ..Reschedule::default()
                     };
-                    moves.push(self.replica.proposer().propose(Kind::Reschedule(command))?.wait());
+                    moves.push(self.replica.proposer().propose(CommandKind::Reschedule(command))?.wait());
                 }
             }
             // A rejection means that the trigger has fired or was changed meanwhile.
@@ -190,9 +190,9 @@ impl ZoneMovePass<'_> {
                     let command =
                         TimeZoneMove { gift_id: id, old_send_at: send_at, new_send_at, send_at_local: Some(local) };
                     moves.push(async move {
-                        match replica.commit_business_command::<TimeZoneMoves>(&namespace, command).await {
+                        match replica.commit_business_command::<TimeZoneMoveBusiness>(&namespace, command).await {
                             // For example, the gift was cancelled meanwhile.
-                            Err(Error::Domain { .. }) => Ok(0),
+                            Err(Error::BusinessRefused { .. }) => Ok(0),
                             // The answer is whether the gift has moved.
                             response => response.map(|outcome| u64::from(outcome.answer)),
                         }

@@ -40,7 +40,8 @@ impl AdminHandler {
             }
         };
         if let Some(mismatch) = forwarding::describe_wrong_responder(&self.node, member).await {
-            let expected = format!("expected the client port of node {node}, got {}: {mismatch}", member.endpoint);
+            let expected =
+                format!("expected the client port of node {node}, got {}: {mismatch}", member.client_endpoint);
             return Err(Error::invalid("endpoint", expected));
         }
         let Some(existing) = existing else { return Ok(()) };
@@ -67,7 +68,7 @@ impl AdminHandler {
         if let Some(reason) = self.node.cluster().feature_levels.reason_not_to_join(raft, member, level).await {
             return Err(CallError::Refused(reason));
         }
-        let report = protocol::HEALTH.ask_at_address(raft, member, &(), LONG_SURVEY_TIMEOUT).await;
+        let report = protocol::GET_HEALTH.ask_at_address(raft, member, &(), LONG_SURVEY_TIMEOUT).await;
         let report = report.map_err(|error| CallError::Unreachable(error.to_string()))?;
         if report.node != member.node {
             return Err(CallError::Refused(format!("the node there has node.id = {}", report.node)));

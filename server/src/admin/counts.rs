@@ -20,7 +20,8 @@ const FIRST_ATTEMPT_CLASSES: [Class; 3] = [Class::High, Class::Normal, Class::Lo
 /// Returns the sum of all topics except that of the canaries. Returns `None` if the partition is not open on this node.
 pub(super) async fn count_triggers(partition: &Partition) -> Option<TopicCounts> {
     let replica = partition.local_replica()?;
-    let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+    let wheel =
+        replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     match tokio::time::timeout(WHEEL_TIMEOUT, wheel).await {
         Ok(wheel) => {
             let (not_due, topics, snapshot) = wheel.ok()?;
@@ -59,15 +60,15 @@ fn count_topic(rows: &dyn Read, topic: &Topic, not_due: &BTreeMap<LaneId, u64>) 
     let mut counts = TopicCounts {
         scheduled: blocked,
         blocked,
-        retrying: read::retry_count(rows, topic.id)?,
+        retrying: read::retrying_trigger_count(rows, topic.id)?,
         dead_lettered: read::dead_letter_count(rows, topic.id)?,
         ..TopicCounts::default()
     };
     for lane in FIRST_ATTEMPT_CLASSES.map(|class| topic.lane(class)) {
-        let (live, completed) = read::unfinished_and_completed_counts(rows, lane)?;
-        let scheduled = not_due.get(&lane).copied().unwrap_or(0).min(live);
+        let (unfinished, completed) = read::unfinished_and_completed_counts(rows, lane)?;
+        let scheduled = not_due.get(&lane).copied().unwrap_or(0).min(unfinished);
         counts.scheduled += scheduled;
-        counts.fired += live - scheduled;
+        counts.fired += unfinished - scheduled;
         counts.completed_total += completed;
     }
     Ok(counts)

@@ -3,7 +3,7 @@
 use std::collections::hash_map::{Entry, HashMap};
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::health::report;
@@ -14,7 +14,7 @@ use scheduling::executors::process;
 
 /// Lets the other nodes ask for the executors of the partitions that this node leads.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<ExecutorsQuery>();
+    node.queries().register::<ExecutorsQuery>();
 }
 
 /// Returns the executors, and the partitions whose leaders have reported theirs in time.
@@ -27,11 +27,11 @@ pub(super) async fn collect_from_leaders(node: &Node) -> (Vec<ExecutorStatus>, V
 }
 
 async fn query_leader(node: &Node, partition: &Partition) -> Option<Vec<ExecutorStatus>> {
-    if !partition.has_leader() {
+    if !partition.has_confirmed_leader() {
         return None;
     }
     let response =
-        node.query_partition(partition, &ExecutorsQuery {}, Call::with_timeout(report::SHORT_SURVEY_TIMEOUT));
+        node.query_partition(partition, &ExecutorsQuery {}, CallContext::with_timeout(report::SHORT_SURVEY_TIMEOUT));
     Some(tokio::time::timeout(report::SHORT_SURVEY_TIMEOUT, response).await.ok()?.ok()?.executors)
 }
 
@@ -57,10 +57,10 @@ impl Query for ExecutorsQuery {
         let mut index_by_process = HashMap::<_, usize>::new();
         for session in sessions {
             let pool = ExecutorStatus {
-                executor: process::process_name(&session.executor, &session.subscribed).to_owned(),
+                executor: process::name_without_pool_suffix(&session.executor, &session.subscribed_topics).to_owned(),
                 partition: replica.number(),
-                topics: session.topics.iter().map(|topic| topic.to_string()).collect(),
-                subscribed: session.subscribed.iter().map(|topic| topic.to_string()).collect(),
+                topics: session.existing_topics.iter().map(|topic| topic.to_string()).collect(),
+                subscribed: session.subscribed_topics.iter().map(|topic| topic.to_string()).collect(),
                 in_flight: session.in_flight,
                 credit: session.credit,
                 polls: dispatch::is_poller(session),

@@ -1,7 +1,7 @@
 //! The service `grpc.health.v1.Health`. The implementation in tonic-health is not used: it ends the watch of an unknown
 //! service name, and does not end watches at shutdown.
 //!
-//! Other nodes do not use this service. They probe the client port through [`identity_route`].
+//! Other nodes do not use this service. They probe the client port through [`peer_probe_route`].
 
 use std::time::Duration;
 
@@ -43,9 +43,9 @@ impl Health for AdminHandler {
 }
 
 /// Returns the route that answers the probes of other nodes. On the wire, a stream of one message is a unary response.
-pub(crate) fn identity_route(node: &Node) -> axum::Router {
+pub(crate) fn peer_probe_route(node: &Node) -> axum::Router {
     let identity = NodeIdentity::of(node);
-    rpc::grpc::watch_router(forwarding::IDENTIFY_PATH, move |_, ()| {
+    rpc::grpc::server_streaming_router(forwarding::IDENTIFY_PATH, move |_, ()| {
         future::ok(stream::iter([Ok(identity.clone())])).boxed()
     })
 }
@@ -76,7 +76,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
         // to reach it.
         "" | "bosingak.admin.v1.ClusterService" => Some(true),
         "bosingak.v1.ExecutorService" => {
-            let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_leader);
+            let can_deliver = node.has_caught_up() && node.partitions().iter().any(Partition::has_confirmed_leader);
             // A node wants calls unless it is drained or shutting down.
             Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
         }
@@ -85,7 +85,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     };
     match is_serving {
         None => ServingStatus::ServiceUnknown,
-        Some(true) if !node.lifecycle().is_leaving() => ServingStatus::Serving,
+        Some(true) if !node.lifecycle().is_shutting_down() => ServingStatus::Serving,
         Some(_) => ServingStatus::NotServing,
     }
 }

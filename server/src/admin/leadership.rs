@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
 use node::cluster::{format_partition_list, wrong_state_error};
 use node::error::Error;
@@ -28,7 +28,7 @@ impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
         &self,
         _: &str,
         message: v1::TransferLeaderRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::TransferLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -47,11 +47,11 @@ impl AnyNodeHandler<v1::TransferLeaderRequest> for AdminHandler {
             .transfer_leadership(target)
             .await
             .map_err(|error| membership_change_error(partition.number(), error))?;
-        let leadership = partition.raft_group().leadership().borrow().clone();
+        let leadership = partition.raft_group().watch_leadership().borrow().clone();
         self.node
             .cluster()
             .leader_pins
-            .set_and_publish(self.node.raft(), partition.number(), status.leadership.term, Some(target))
+            .set_and_broadcast(self.node.raft(), partition.number(), status.leadership.term, Some(target))
             .await;
         let leader = leadership.leader.map_or(0, |leader| leader.node);
         Ok(v1::TransferLeaderResponse { leader, term: leadership.term, pinned: true })
@@ -63,7 +63,7 @@ impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
         &self,
         _: &str,
         message: v1::UnpinLeaderRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::UnpinLeaderResponse, Error> {
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -73,7 +73,7 @@ impl AnyNodeHandler<v1::UnpinLeaderRequest> for AdminHandler {
         self.node
             .cluster()
             .leader_pins
-            .set_and_publish(
+            .set_and_broadcast(
                 self.node.raft(),
                 partition.number(),
                 partition.raft_group().status().leadership.term,
@@ -90,7 +90,7 @@ impl AdminHandler {
     pub(super) async fn drain_or_undrain(
         &self,
         message: v1::DrainNodeRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::DrainNodeResponse, Status> {
         let member = self.find_member(message.node)?;
         let (action, timeout) =
@@ -118,10 +118,10 @@ impl AdminHandler {
         let drained = !message.undo;
         // The change takes effect even if the disk fails: that is a common reason for a drain.
         self.node.cluster().drained_nodes.set(message.node, drained);
-        self.node.raft().set_draining(drained);
+        self.node.raft().set_draining_leadership(drained);
         let node = self.node.clone();
         let save_task = tokio::task::spawn_blocking(move || {
-            node.cluster().drained_nodes.save_own_marker(message.node, &node.config().data_dir)
+            node.cluster().drained_nodes.save_own_drain_state(message.node, &node.config().data_dir)
         });
         if drained {
             self.hand_over_to_unfit_voters().await?;
@@ -144,10 +144,10 @@ impl AdminHandler {
         &self,
         member: &raft::Member,
         message: v1::DrainNodeRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::DrainNodeResponse, Status> {
         // `forwarding_address` reads the target from a `NotLeader` error, so build one that names the member.
-        let error = Error::NotLeader { partition: 0, leader: Some(member.endpoint.clone()) };
+        let error = Error::NotLeader { partition: 0, leader: Some(member.client_endpoint.clone()) };
         let Some(endpoint) = call.forwarding_address(&error) else {
             return Err(Error::UnknownNode { node: message.node }.into());
         };

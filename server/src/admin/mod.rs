@@ -23,7 +23,7 @@ use std::sync::Arc;
 use commerce::steps::fences::StepFences;
 use node::Node;
 
-pub(crate) use health::identity_route;
+pub(crate) use health::peer_probe_route;
 pub(crate) use rebalance::ReplicaMover;
 
 /// The handler of the operator's calls.

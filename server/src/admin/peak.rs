@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
@@ -25,7 +25,7 @@ const MINUTE: Delay = Delay::from_secs(60);
 
 /// Lets other nodes query this node's backlog. Returns the handler of `Forecast`, which must be among `calls`.
 pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHandler>]) -> Arc<CallHandler> {
-    node.queries().serve::<BacklogQuery>();
+    node.queries().register::<BacklogQuery>();
     calls
         .iter()
         .find(|handler| handler.declaration.path == ForecastRequest::CALL.path)
@@ -35,15 +35,19 @@ pub(super) fn register_query_and_get_forecast(node: &Node, calls: &[Arc<CallHand
 
 /// Returns a description of the peak, if there is one. A peak is a minute of the next two hours, or else a backlog,
 /// with at least `rebalance.peak_per_minute` triggers. `forecast` is the handler of the call `Forecast`.
-pub(super) async fn describe_if_any(node: &Node, forecast: &CallHandler, call: Call) -> Result<Option<String>, Error> {
-    let threshold = node.config().peak_triggers_per_minute;
+pub(super) async fn describe_current_or_upcoming(
+    node: &Node,
+    forecast: &CallHandler,
+    call: CallContext,
+) -> Result<Option<String>, Error> {
+    let threshold = node.config().peak_threshold_per_minute;
     // The empty topic means all topics. Each cell of the response is one minute.
     let request = ForecastRequest {
         topic: String::new(),
         step: Some(wire::delay_to_proto(MINUTE)),
         span: Some(wire::delay_to_proto(FORECAST_SPAN)),
     };
-    let response = forecast.answer(request.encode_to_vec().into(), call).await?;
+    let response = forecast.answer_without_caller_check(request.encode_to_vec().into(), call).await?;
     let cells = ForecastResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?.cells;
     if let Some(cell) = cells.into_iter().max_by_key(|cell| cell.count).filter(|cell| cell.count >= threshold) {
         let start = cell.start.unwrap_or_default();
@@ -65,7 +69,8 @@ impl Query for BacklogQuery {
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
         // The wheel counts only the triggers that are not due yet.
-        let wheel = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+        let wheel =
+            replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
         let (not_due, topics, snapshot) = wheel.await?;
         replica.read_snapshot(&snapshot, |rows| {
             let mut backlog = 0;

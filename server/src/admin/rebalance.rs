@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::{format_partition_list, wrong_state_error};
 use node::config::REPLICAS_MAX;
 use node::error::Error;
@@ -91,7 +91,7 @@ impl AnyNodeHandler<v1::PlanRebalanceRequest> for AdminHandler {
         &self,
         _: &str,
         message: v1::PlanRebalanceRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PlanRebalanceResponse, Error> {
         let plan = self.plan_rebalance(message, call).await?;
         let objection = self.find_objection(&plan, call).await?.unwrap_or_default();
@@ -175,7 +175,9 @@ impl AdminHandler {
         let started_at = Instant::now();
         while started_at.elapsed() < MEMBERSHIP_CHANGE_TIMEOUT {
             // Boxing keeps the future of the caller small.
-            let rebalance = Box::pin(self.call_leader(request, Call::with_timeout(self.node.config().call_timeout)));
+            let rebalance = Box::pin(
+                self.handle_or_forward_to_leader(request, CallContext::with_timeout(self.node.config().call_timeout)),
+            );
             if rebalance.await?.moves.is_empty() {
                 return Ok(());
             }
@@ -190,14 +192,18 @@ impl AdminHandler {
     }
 
     /// Returns the reason why the moves of a plan should wait.
-    async fn find_objection(&self, plan: &RebalancePlan, call: Call) -> Result<Option<String>, Error> {
+    async fn find_objection(&self, plan: &RebalancePlan, call: CallContext) -> Result<Option<String>, Error> {
         if plan.replaces_lost_node || plan.moves.is_empty() {
             return Ok(None);
         }
-        peak::describe_if_any(&self.node, &self.replica_mover.forecast_handler, call).await
+        peak::describe_current_or_upcoming(&self.node, &self.replica_mover.forecast_handler, call).await
     }
 
-    async fn plan_rebalance(&self, request: v1::PlanRebalanceRequest, call: Call) -> Result<RebalancePlan, Error> {
+    async fn plan_rebalance(
+        &self,
+        request: v1::PlanRebalanceRequest,
+        call: CallContext,
+    ) -> Result<RebalancePlan, Error> {
         let v1::PlanRebalanceRequest { replicas, without, repair_only } = request;
         if replicas > REPLICAS_MAX {
             return Err(Error::invalid("replicas", format!("expected 1 to {REPLICAS_MAX}, got {replicas}")));
@@ -300,7 +306,8 @@ async fn move_replica(node: Node, next_move: v1::ReplicaMove) -> Result<MoveProg
     let v1::ReplicaMove { partition, from, to, voters } = next_move;
     if from != 0 {
         let voters_check =
-            drain::check_future_voters(&node, &[(partition, voters.clone())], drain::CATCH_UP_TIMEOUT).await;
+            drain::require_future_majority_caught_up(&node, &[(partition, voters.clone())], drain::CATCH_UP_TIMEOUT)
+                .await;
         voters_check.map_err(|reason| wrong_state_error(partition, reason))?;
     }
     tracing::info!(partition, from, to, "moving a replica");

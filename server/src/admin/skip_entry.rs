@@ -1,7 +1,7 @@
 //! The call `SkipEntry`, which skips an entry that halts every replica. The crate `raft` makes the members agree on it.
 
 use hex::FromHex;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use proto::admin::v1::{SkipEntryRequest, SkipEntryResponse};
 use raft::ChangeError;
@@ -14,11 +14,12 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
         &self,
         _: &str,
         message: SkipEntryRequest,
-        _: Call,
+        _: CallContext,
     ) -> Result<SkipEntryResponse, Error> {
         let partition = self.node.partition(message.partition)?.number();
         // The digest is the entry's checksum, which the operator copies from the alarm about the halt.
-        let digest = FromHex::from_hex(input::text::normalize_ascii(&message.digest)).ok().map(u32::from_be_bytes);
+        let digest =
+            FromHex::from_hex(input::text::fold_lookalikes_and_trim(&message.digest)).ok().map(u32::from_be_bytes);
         let digest =
             digest.ok_or_else(|| Error::invalid("digest", "expected 8 hexadecimal digits, as in the alarm"))?;
         // `without` lists the members that are permanently lost, and need not respond.
@@ -30,6 +31,9 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
             }
             Err(error) => error.to_string(),
         };
-        Err(Error::Domain { partition, refusal: domain::Refusal::with_reason("WRONG_STATE", reason, []) })
+        Err(Error::BusinessRefused {
+            partition,
+            refusal: domain::Refusal::from_public_reason("WRONG_STATE", reason, []),
+        })
     }
 }

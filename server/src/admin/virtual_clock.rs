@@ -12,12 +12,12 @@
 
 use std::time::{Duration, Instant};
 
-use leader::dues::NextEntry;
+use leader::due_times::NextEntry;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
 use node::validate::Violations;
-use node::wire::{self, MillisRange};
+use node::wire::{self, DurationBoundsMs};
 use proto::admin::v1;
 use scheduler::dispatcher::{SessionlessWork, Status, WaitCause};
 use scheduler::time::{Delay, Timestamp};
@@ -41,7 +41,7 @@ impl AdminHandler {
         message: v1::AdvanceClockRequest,
     ) -> Result<v1::AdvanceClockResponse, Error> {
         let clock = self.node.clock();
-        let clock_lag = clock.lag();
+        let clock_lag = clock.lag_behind_system_clock();
         if !clock.is_virtual() && clock_lag.is_none() {
             return Err(Error::ClockNotVirtual);
         }
@@ -52,7 +52,7 @@ impl AdminHandler {
                 &mut violations,
                 "by",
                 &by,
-                MillisRange(0, ADVANCE_MS_MAX),
+                DurationBoundsMs(0, ADVANCE_MS_MAX),
             )),
             Some(Target::To(to)) => {
                 let to = wire::timestamp_from_proto(&mut violations, "to", &to);
@@ -66,17 +66,17 @@ impl AdminHandler {
                 clock.wall_time()
             }
         };
-        violations.finish(())?;
+        violations.into_result(())?;
         if let Some(clock_lag) = clock_lag {
             let by = match message.target {
                 // Use the duration directly. The clock is running, and nodes that move by the same duration stay in
                 // step.
                 Some(Target::By(by)) => {
-                    wire::delay_from_proto(&mut Violations::new(), "by", &by, MillisRange(0, ADVANCE_MS_MAX))
+                    wire::delay_from_proto(&mut Violations::new(), "by", &by, DurationBoundsMs(0, ADVANCE_MS_MAX))
                 }
                 _ => target.since(clock.wall_time()),
             };
-            if !clock.catch_up(by) {
+            if !clock.try_reduce_lag(by) {
                 let expected =
                     format!("expected at most {clock_lag} (how far this clock is behind the machine's), got {by}");
                 return Err(Error::invalid("target", expected));
@@ -91,7 +91,7 @@ impl AdminHandler {
             if now >= target {
                 break;
             }
-            clock.advance_to(next.map_or(target, |next| next.min(target)));
+            clock.advance_if_virtual(next.map_or(target, |next| next.min(target)));
         }
         let fired = unfired_before.saturating_sub(self.unfired_count());
         Ok(v1::AdvanceClockResponse { now: Some(wire::timestamp_to_proto(clock.wall_time())), fired })
@@ -138,7 +138,7 @@ impl AdminHandler {
         let dispatchers =
             futures::future::join_all(leaders.iter().map(|replica| backlog::dispatch_status(replica))).await;
         let next_share_move =
-            node::peers::shares::settle_for_virtual_clock(&self.node, &leaders).await?.into_iter().min();
+            node::peers::shares::sync_and_get_move_times(&self.node, &leaders).await?.into_iter().min();
         // Work in one partition can schedule work in another, so the statuses are valid only if no partition has
         // applied an entry since its dispatcher reported.
         let states = leaders.iter().zip(dispatchers).map(|(partition, dispatcher)| {
@@ -173,7 +173,7 @@ fn next_stop(
         match next {
             NextEntry::At(at) => stops.push(at),
             // The partition needs an entry now, so its next due time is unknown.
-            NextEntry::Soon => is_idle = false,
+            NextEntry::SoonForInternalWork => is_idle = false,
             NextEntry::Never => {}
         }
         // The token bucket of a rate limit holds only 100 ms of its rate. After a longer step, fewer triggers would be
@@ -183,11 +183,11 @@ fn next_stop(
         }
         // An outcome is undecided from the executor's report until its command is applied.
         is_idle &= !dispatcher.is_proposing && dispatcher.dispatcher.undecided_outcomes == 0;
-        renewals += dispatcher.renewals;
+        renewals += dispatcher.unary_renewal_count;
         statuses.push(dispatcher.dispatcher);
     }
     let abandoned = absent_executors.abandoned_work(&statuses, renewals, now, real_elapsed);
-    is_idle &= statuses.iter().map(|status| status.dispatched).sum::<usize>() == abandoned.count;
+    is_idle &= statuses.iter().map(|status| status.dispatched_unfinished).sum::<usize>() == abandoned.count;
     // Work that waits for time or for an operator does not stop the clock. `Grace` is a new leader's wait for executors
     // to report their leases.
     is_idle &= statuses.iter().flat_map(|status| &status.lanes).all(|lane| match lane.wait_cause {
@@ -195,9 +195,9 @@ fn next_stop(
         // No work is running, so the concurrency limit is used up by workers that have disappeared, or by another
         // partition.
         Some(WaitCause::Concurrency) => true,
-        _ => lane.ready == 0 && !lane.may_have_unread,
+        _ => lane.ready_rows_in_memory == 0 && !lane.may_have_unread_rows,
     });
-    let next = stops.into_iter().chain(abandoned.first_expiry).min();
+    let next = stops.into_iter().chain(abandoned.first_lease_expiry).min();
     if is_idle && next.is_none_or(|next| next > now) { ClockMove::UpTo(next) } else { ClockMove::NotYet }
 }
 
@@ -230,11 +230,11 @@ impl AbsentExecutors {
         let has_waited_enough = real_elapsed.saturating_sub(self.disconnected.real_elapsed_at_change)
             >= RECONNECT_TIMEOUT
             && self.disconnected.checks_since_change >= RECONNECT_CHECKS_MIN;
-        let disconnected_lease_end = disconnected.first_expiry.filter(|_| has_waited_enough);
+        let disconnected_lease_end = disconnected.first_lease_expiry.filter(|_| has_waited_enough);
         // Stop waiting when the lease would have ended on a running clock.
         let waited =
             Delay::from_millis(real_elapsed.saturating_sub(self.polls.real_elapsed_at_change).as_millis() as u64);
-        let polled_lease_end = polled.first_expiry.filter(|until| self.polls.changed_at.after(waited) >= *until);
+        let polled_lease_end = polled.first_lease_expiry.filter(|until| self.polls.changed_at.after(waited) >= *until);
         // The dispatcher ends an expired lease at once, so wait for that.
         let is_unexpired = |until: Option<Timestamp>| until.is_some_and(|until| until > now);
         sum([(disconnected, disconnected_lease_end), (polled, polled_lease_end)]
@@ -270,7 +270,7 @@ impl ChangeTracker {
 fn sum(parts: impl Iterator<Item = SessionlessWork>) -> SessionlessWork {
     parts.fold(SessionlessWork::default(), |sum, part| SessionlessWork {
         count: sum.count + part.count,
-        first_expiry: sum.first_expiry.into_iter().chain(part.first_expiry).min(),
+        first_lease_expiry: sum.first_lease_expiry.into_iter().chain(part.first_lease_expiry).min(),
     })
 }
 
@@ -286,11 +286,11 @@ mod tests {
             sessions: Vec::new(),
             lanes: Vec::new(),
             undecided_outcomes: 0,
-            dispatched: left + polled,
-            disconnected_work: SessionlessWork { count: left, first_expiry: until(left) },
-            polled_work: SessionlessWork { count: polled, first_expiry: until(polled) },
+            dispatched_unfinished: left + polled,
+            disconnected_work: SessionlessWork { count: left, first_lease_expiry: until(left) },
+            polled_work: SessionlessWork { count: polled, first_lease_expiry: until(polled) },
             ready_bytes: 0,
-            in_grace: false,
+            in_failover_grace: false,
             delivered: 99,
             poll_deliveries: polls,
             lost_lease_count: 0,
@@ -324,7 +324,7 @@ mod tests {
         assert_eq!(abandoned_work(6, NOW, 21).count, 0);
         assert_eq!(abandoned_work(6, NOW, 50).count, 0, "the last of it was handed out 29 seconds ago");
         let until = Timestamp::from_millis(1_030_000);
-        assert_eq!(abandoned_work(6, NOW, 51), SessionlessWork { count: 2, first_expiry: Some(until) });
+        assert_eq!(abandoned_work(6, NOW, 51), SessionlessWork { count: 2, first_lease_expiry: Some(until) });
         assert_eq!(abandoned_work(6, until, 52).count, 0, "the dispatcher ends it now");
     }
 
@@ -348,12 +348,12 @@ mod tests {
                 (
                     DispatchStatus {
                         dispatcher: status,
-                        polled_topics: Vec::new(),
+                        recently_polled_topics: Vec::new(),
                         lateness,
                         lateness_targets: targets,
                         applied_index: 1,
                         is_proposing: false,
-                        renewals: 0,
+                        unary_renewal_count: 0,
                         next_wake: None,
                     },
                     next,
@@ -363,7 +363,7 @@ mod tests {
         };
         let later = NOW.after(Delay::from_secs(2));
         assert_eq!(stop([NextEntry::Never, NextEntry::At(later)]), ClockMove::UpTo(Some(later)));
-        assert_eq!(stop([NextEntry::Soon, NextEntry::At(later)]), ClockMove::NotYet);
+        assert_eq!(stop([NextEntry::SoonForInternalWork, NextEntry::At(later)]), ClockMove::NotYet);
         assert_eq!(stop([NextEntry::At(NOW), NextEntry::At(later)]), ClockMove::NotYet);
     }
 }

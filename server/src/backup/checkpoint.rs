@@ -32,7 +32,7 @@ struct CheckpointAddress {
 impl CheckpointHandle {
     /// Takes a checkpoint that contains the entry `index`: on this node if it has a replica, and else on the leader.
     pub async fn take(node: &Node, partition: &Partition, index: u64) -> Result<CheckpointHandle, Error> {
-        let has_local_replica = partition.complete_replica().is_some();
+        let has_local_replica = partition.usable_replica().is_some();
         let leader = partition.leader();
         let keeper_node_id = if has_local_replica { Some(node.raft().id()) } else { leader }.ok_or_else(|| {
             Error::NoQuorum { partition: partition.number(), reason: "this node does not know its leader".into() }
@@ -48,7 +48,10 @@ impl CheckpointHandle {
         let checkpoint = CheckpointHandle { address, _renewal_guard: dropped.drop_guard() };
         // During a backup, leaders pause the businesses' cross-partition steps, but only for
         // `BACKUP_STEP_BLOCK_TIMEOUT`. A later checkpoint would not be consistent with the others.
-        checkpoint.address.request(CheckpointAction::Take(index), commerce::steps::fences::BACKUP_HOLD_TIMEOUT).await?;
+        checkpoint
+            .address
+            .request(CheckpointAction::Take(index), commerce::steps::fences::BACKUP_STEP_BLOCK_TIMEOUT)
+            .await?;
         Ok(checkpoint)
     }
 

@@ -17,7 +17,7 @@
 use std::time::{Duration, Instant};
 
 use futures::future::{join_all, try_join_all};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::Partition;
 use proto::admin::v1::FencePartitionRequest;
@@ -46,7 +46,7 @@ pub(super) async fn take_consistent_checkpoints(handler: &AdminHandler) -> Resul
 
 async fn try_take_checkpoints(handler: &AdminHandler) -> Result<Vec<CheckpointHandle>, Error> {
     let hold_id = rand::random();
-    let checkpoints = hold_and_take(handler, hold_id).await;
+    let checkpoints = hold_steps_and_take_checkpoints(handler, hold_id).await;
     let partitions = handler.node.partitions().iter();
     let released =
         join_all(partitions.map(|partition| send_fence_request(handler, partition, Action::Release, hold_id))).await;
@@ -57,7 +57,7 @@ async fn try_take_checkpoints(handler: &AdminHandler) -> Result<Vec<CheckpointHa
 
 /// Holds back the steps of all partitions, and takes the checkpoints. A hold expires, so the partitions are called in
 /// parallel.
-async fn hold_and_take(handler: &AdminHandler, hold_id: u64) -> Result<Vec<CheckpointHandle>, Error> {
+async fn hold_steps_and_take_checkpoints(handler: &AdminHandler, hold_id: u64) -> Result<Vec<CheckpointHandle>, Error> {
     let node = &handler.node;
     let partitions = handler.node.partitions();
     let partition_zero = &partitions[0];
@@ -93,7 +93,7 @@ async fn send_fence_request(
     let response = tokio::time::timeout(
         BACKUP_STAGE_TIMEOUT,
         // The request has no namespace.
-        handler.handle_on_any_node("", request, Call::with_timeout(BACKUP_STAGE_TIMEOUT)),
+        handler.handle_on_any_node("", request, CallContext::with_timeout(BACKUP_STAGE_TIMEOUT)),
     )
     .await;
     let timed_out = |_| Error::NoQuorum { partition: partition.number(), reason: "its leader does not answer".into() };

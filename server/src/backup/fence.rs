@@ -3,7 +3,7 @@
 //! that pairs the two calls. Every response has the leader's applied index.
 
 use domain::recovery::Command;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use proto::admin::v1::fence_partition_request::Action;
 use proto::admin::v1::{FencePartitionRequest, FencePartitionResponse};
@@ -16,14 +16,14 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         &self,
         _: &str,
         message: FencePartitionRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<FencePartitionResponse, Error> {
         let number = message.partition;
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        let current_term = || partition.raft_group().leadership().borrow().term;
+        let current_term = || partition.raft_group().watch_leadership().borrow().term;
         if message.action() == Action::Release {
             let term_of_hold = self.step_fences.release(number, message.hold);
             partition.read_barrier().await?;

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::partition::Partition;
-use node::replica::machine::RaftRows;
+use node::replica::machine::StoreReadAdapter;
 use parking_lot::Mutex;
 use prost::Message;
 use raft::backup::Checkpoint;
@@ -44,7 +44,7 @@ pub(super) enum CheckpointAction {
     Describe(()),
     /// Returns the ledger's [`AccountTotals`] as of this time in milliseconds, as JSON.
     #[prost(uint64, tag = "4")]
-    SumLedgerAccounts(u64),
+    SumLedgerAccountsAsOf(u64),
     /// Returns the next `CHUNK_BYTES` of a file, or the rest of it.
     #[prost(message, tag = "5")]
     Read(FilePosition),
@@ -67,7 +67,7 @@ pub(super) struct FilePosition {
 #[derive(Message)]
 pub(super) struct CheckpointResponse {
     #[prost(uint64, tag = "1")]
-    pub index: u64,
+    pub log_index: u64,
     #[prost(uint64, tag = "2")]
     pub watermark_ms: u64,
     #[prost(uint32, tag = "3")]
@@ -101,7 +101,7 @@ impl NodeQuery for CheckpointRequest {
                 keeper.clone().keep_while_renewed(self.id, take_checkpoint(&partition, index).await?)
             }
             CheckpointAction::Describe(()) => return run_blocking(find_checkpoint()?, LocalCheckpoint::describe).await,
-            CheckpointAction::SumLedgerAccounts(time_ms) => {
+            CheckpointAction::SumLedgerAccountsAsOf(time_ms) => {
                 return run_blocking(find_checkpoint()?, move |local| local.sum_accounts(time_ms)).await;
             }
             CheckpointAction::Read(position) => {
@@ -149,14 +149,14 @@ struct LocalCheckpoint {
 
 impl LocalCheckpoint {
     fn describe(&self) -> anyhow::Result<CheckpointResponse> {
-        // `RaftRows` adapts the store to the scheduler's trait for reading.
-        let meta = scheduler::read::meta(&RaftRows(&self.checkpoint.open()?))?;
+        // `StoreReadAdapter` adapts the store to the scheduler's trait for reading.
+        let meta = scheduler::read::meta(&StoreReadAdapter(&self.checkpoint.open()?))?;
         let describe_file = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
             path.metadata().map(|metadata| CheckpointFile { name, bytes: metadata.len() })
         };
         Ok(CheckpointResponse {
-            index: self.checkpoint.applied_index(),
+            log_index: self.checkpoint.applied_index(),
             watermark_ms: meta.watermark_ms,
             feature_level: meta.feature_level,
             files: self.files.iter().map(describe_file).collect::<io::Result<_>>()?,
@@ -166,7 +166,7 @@ impl LocalCheckpoint {
 
     fn sum_accounts(&self, time_ms: u64) -> anyhow::Result<CheckpointResponse> {
         let mut accounts = AccountTotals::default();
-        accounts.add_partition_ledger(&RaftRows(&self.checkpoint.open()?), time_ms)?;
+        accounts.add_partition_ledger(&StoreReadAdapter(&self.checkpoint.open()?), time_ms)?;
         Ok(CheckpointResponse { data: serde_json::to_vec(&accounts)?.into(), ..CheckpointResponse::default() })
     }
 

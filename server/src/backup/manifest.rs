@@ -135,7 +135,7 @@ pub(crate) fn format_cluster_id(id: u64) -> String {
 /// recipients' URLs, voucher codes and logins.
 pub(crate) fn gift_key_fingerprint(vault: &Vault) -> String {
     // The signature of a fixed text depends only on the key.
-    vault.signed_token(&["backup"])
+    vault.signature_of(&["backup"])
 }
 
 pub(crate) fn rfc3339(unix_ms: u64) -> String {

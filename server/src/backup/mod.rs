@@ -16,7 +16,7 @@ mod stream;
 
 use std::time::Duration;
 
-use domain::recovery::{self, Command, Recovery};
+use domain::recovery::{self, BackupRestoreBusiness, Command};
 use node::Node;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
@@ -37,7 +37,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Lets backups take checkpoints on this node.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve_node_query::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
+    node.queries().register_node_query::<keeper::CheckpointRequest>(keeper::CheckpointKeeper::default());
 }
 
 impl LeaderHandler<RecordBackupRequest> for AdminHandler {
@@ -47,7 +47,8 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
         message: RecordBackupRequest,
     ) -> Result<RecordBackupResponse, Error> {
         let time = message.time.ok_or_else(|| Error::invalid("time", "expected the time of the backup"))?;
-        let backup_at = Violations::collect(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
+        let backup_at =
+            Violations::run_checks(|violations| timestamp_from_proto(violations, "time", &time))?.as_millis();
         commit_recovery_command(context.replica, Command { backup_at, ..Command::default() }).await?;
         Ok(RecordBackupResponse {})
     }
@@ -55,8 +56,9 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
 
 /// Commits a command. As one of the node's own commands, it is accepted even while free disk space is low.
 async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
-    let proposal =
-        partition.proposer().propose_internal(wrap_business_command::<Recovery>(DEFAULT_NAMESPACE, &command))?;
+    let proposal = partition
+        .proposer()
+        .propose_internal(wrap_business_command::<BackupRestoreBusiness>(DEFAULT_NAMESPACE, &command))?;
     proposal.wait().await?.into_result(partition.number()).map(drop)
 }
 

@@ -35,7 +35,7 @@ type PartSender = mpsc::Sender<Result<BackupResponse, Status>>;
 #[tonic::async_trait]
 impl RecoveryService for AdminHandler {
     async fn backup(&self, _: Request<BackupRequest>) -> Result<Response<MessageStream<BackupResponse>>, Status> {
-        if let Some(partition) = self.node.partitions().iter().find(|partition| !partition.has_leader()) {
+        if let Some(partition) = self.node.partitions().iter().find(|partition| !partition.has_confirmed_leader()) {
             let reason = "this node does not know its leader".into();
             return Err(Error::NoQuorum { partition: partition.number(), reason }.into());
         }
@@ -64,11 +64,11 @@ async fn take_and_send_backup(handler: &AdminHandler, parts: &PartSender) -> Res
     let descriptions = request_all(&checkpoints, CheckpointAction::Describe(())).await?;
     let feature_level = descriptions.iter().map(|description| description.feature_level).max().unwrap_or(0);
     let partitions = descriptions.iter().map(|description| manifest::PartitionLastEntry {
-        index: description.index,
+        index: description.log_index,
         time_ms: description.watermark_ms,
     });
     let mut manifest = Manifest::new(&handler.node, feature_level, partitions.collect());
-    for accounts in request_all(&checkpoints, CheckpointAction::SumLedgerAccounts(manifest.time_ms)).await? {
+    for accounts in request_all(&checkpoints, CheckpointAction::SumLedgerAccountsAsOf(manifest.time_ms)).await? {
         manifest.accounts.merge(serde_json::from_slice(&accounts.data).map_err(backup_error)?);
     }
     for (partition, (checkpoint, description)) in (0..).zip(checkpoints.into_iter().zip(descriptions)) {

@@ -65,11 +65,11 @@ fn fuzz_local_time(input: &[u8]) -> bool {
 fn fuzz_config(input: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(input) else { return false };
     let mut values = OptionValues::defaults();
-    let file_result = values.read_text("node.toml", text).and_then(|()| Config::from_options(&values).map(drop));
+    let file_result = values.read_toml_text("node.toml", text).and_then(|()| Config::from_options(&values).map(drop));
     let mut lines = text.lines();
     if let (Some(flag), Some(variable)) = (lines.next(), lines.next()) {
         let mut values = OptionValues::defaults();
-        let _ = values.read_flag(flag).and_then(|()| Config::from_options(&values).map(drop));
+        let _ = values.set_from_flag(flag).and_then(|()| Config::from_options(&values).map(drop));
         let (name, value) = variable.split_once('=').unwrap_or((variable, ""));
         let mut values = OptionValues::defaults();
         let variable = (format!("BOSINGAK__{name}"), value.to_owned());

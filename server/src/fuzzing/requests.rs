@@ -11,11 +11,11 @@ use node::cluster::protocol::{ClockReport, WireFormat};
 use node::error::Error;
 use node::replica::routing;
 use node::validate::Violations;
-use node::wire::{self, MillisRange};
+use node::wire::{self, DurationBoundsMs};
 use prost::Message;
 use proto::admin::v1 as admin;
 use proto::v1;
-use scheduler::command::{Command, Entry, Kind, SetTopic};
+use scheduler::command::{Command, CommandKind, Entry, SetTopic};
 use scheduler::domain::NoDomain;
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
@@ -24,7 +24,7 @@ use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record;
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::{Delay, Timestamp};
-use scheduler::wheel::forecast::Grid;
+use scheduler::wheel::forecast::ForecastGrid;
 use scheduling::convert;
 use scheduling::executors::service::parse_hello;
 use scheduling::triggers::dead_letters::{decode_position, encode_position};
@@ -70,7 +70,7 @@ fn accepted_value<T>(result: Result<T, Error>) -> Option<T> {
 
 /// Applies a validated command, and checks that the state machine does not reject it as invalid. Always returns true,
 /// which tells the fuzzer that the input was accepted.
-fn assert_applies(kind: Kind) -> bool {
+fn assert_applies(kind: CommandKind) -> bool {
     let store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
     let entry = Entry { time: NOW_MS, commands: vec![Command { kind: Some(kind) }], feature_level: FEATURE_LEVEL };
@@ -88,18 +88,19 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
         0 => decode_checked::<v1::ScheduleRequest>(bytes).and_then(|request| {
             assert!(routing::partition_of(&request.namespace, &request.id, PARTITIONS) < PARTITIONS);
             accepted_value(convert::validate_schedule(request, &ZONES, "items[3]."))
-                .map(|scheduled| Kind::Schedule(scheduled.command))
+                .map(|scheduled| CommandKind::Schedule(scheduled.command))
         }),
         1 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::cancel_command(request, "")).map(Kind::Cancel)),
-        2 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::reschedule_command(request, &ZONES)).map(Kind::Reschedule)),
+            .and_then(|request| accepted_value(convert::cancel_command(request, "")).map(CommandKind::Cancel)),
+        2 => decode_checked(bytes).and_then(|request| {
+            accepted_value(convert::reschedule_command(request, &ZONES)).map(CommandKind::Reschedule)
+        }),
         3 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::run_now_command(request)).map(Kind::RunNow)),
+            .and_then(|request| accepted_value(convert::run_now_command(request)).map(CommandKind::RunNow)),
         4 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::requeue_command(request)).map(Kind::Requeue)),
+            .and_then(|request| accepted_value(convert::requeue_command(request)).map(CommandKind::Requeue)),
         5 => decode_checked(bytes)
-            .and_then(|request| accepted_value(convert::drop_dead_letter_command(request)).map(Kind::Drop)),
+            .and_then(|request| accepted_value(convert::drop_dead_letter_command(request)).map(CommandKind::Drop)),
         6 => decode_checked::<v1::UpdateTopicRequest>(bytes).and_then(fuzz_update_topic),
         7 => return decode_checked::<v1::CompleteRequest>(bytes).is_some_and(fuzz_complete),
         8 => {
@@ -112,7 +113,7 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
                 let round_trip =
                     convert::parse_lease(convert::lease_to_proto(held.clone()), "").expect("what was accepted");
                 // Responses have no progress.
-                assert_eq!(round_trip, scheduler::dispatcher::HeldLease { progress: None, ..held });
+                assert_eq!(round_trip, scheduler::dispatcher::ExecutorLeaseRef { progress: None, ..held });
                 true
             });
         }
@@ -120,12 +121,12 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
             let Some(batch) = decode_checked::<v1::BatchScheduleRequest>(bytes) else { return false };
             let mut violations = Violations::new();
             violations.check_batch_size("items", batch.items.len());
-            let accepted = accepted_value(violations.finish(())).is_some();
+            let accepted = accepted_value(violations.into_result(())).is_some();
             for (index, item) in batch.items.into_iter().take(8).enumerate() {
                 if let Some(scheduled) =
                     accepted_value(convert::validate_schedule(item, &ZONES, &format!("items[{index}].")))
                 {
-                    assert_applies(Kind::Schedule(scheduled.command));
+                    assert_applies(CommandKind::Schedule(scheduled.command));
                 }
             }
             return accepted;
@@ -135,21 +136,21 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
     accepted.is_some_and(assert_applies)
 }
 
-fn fuzz_update_topic(request: v1::UpdateTopicRequest) -> Option<Kind> {
+fn fuzz_update_topic(request: v1::UpdateTopicRequest) -> Option<CommandKind> {
     let mut violations = Violations::new();
-    let namespace = violations.check_namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace_or_default("namespace", request.namespace);
     violations.check_topic("name", &request.name);
-    accepted_value(violations.finish(()))?;
+    accepted_value(violations.into_result(()))?;
     let defaults = record::default_topic_settings();
     let settings = accepted_value(convert::updated_topic_settings(&defaults, &request.limits.unwrap_or_default()))?;
     for partition in 0..PARTITIONS {
-        let share = node::cluster::shares::even_share(&settings, partition, PARTITIONS);
+        let share = node::cluster::shares::settings_with_even_share(&settings, partition, PARTITIONS);
         let command =
             SetTopic { namespace: namespace.clone(), topic: request.name.clone(), version: 1, settings: Some(share) };
-        assert_applies(Kind::SetTopic(command));
+        assert_applies(CommandKind::SetTopic(command));
     }
-    let settings = Some(node::cluster::shares::even_share(&settings, 0, PARTITIONS));
-    Some(Kind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
+    let settings = Some(node::cluster::shares::settings_with_even_share(&settings, 0, PARTITIONS));
+    Some(CommandKind::SetTopic(SetTopic { namespace, topic: request.name, version: 1, settings }))
 }
 
 fn fuzz_complete(request: v1::CompleteRequest) -> bool {
@@ -175,7 +176,7 @@ static SAMPLE_STORE: LazyLock<MemoryStore> = LazyLock::new(|| {
             ..Default::default()
         };
         let command = convert::validate_schedule(request, &ZONES, "").expect("allowed").command;
-        Command { kind: Some(Kind::Schedule(command)) }
+        Command { kind: Some(CommandKind::Schedule(command)) }
     };
     for (index, time) in [(1, NOW_MS), (2, NOW_MS + 5_000)] {
         let commands = if index == 1 { (0..20).map(schedule).collect() } else { Vec::new() };
@@ -219,12 +220,12 @@ fn parse_page_token<C: Copy + PartialEq + std::fmt::Debug>(
 
 fn fuzz_list(request: v1::ListRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.check_namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace_or_default("namespace", request.namespace);
     let limit = violations.check_page_size("page_size", request.page_size);
     let query = filter_to_query(&mut violations, namespace, request.filter.unwrap_or_default());
     let token =
         parse_page_token(&mut violations, &request.page_token, Cursor::from_bytes, |cursor| cursor.to_bytes().to_vec());
-    if accepted_value(violations.finish(())).is_none() {
+    if accepted_value(violations.into_result(())).is_none() {
         return false;
     }
     let query = ListQuery { limit, ..query };
@@ -243,13 +244,13 @@ fn fuzz_list(request: v1::ListRequest) -> bool {
 
 fn fuzz_list_dead_letters(request: v1::ListDeadLettersRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.check_namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace_or_default("namespace", request.namespace);
     if !request.topic.is_empty() {
         violations.check_topic("topic", &request.topic);
     }
     let limit = violations.check_page_size("page_size", request.page_size);
     let token = parse_page_token(&mut violations, &request.page_token, decode_position, encode_position);
-    if accepted_value(violations.finish(())).is_none() {
+    if accepted_value(violations.into_result(())).is_none() {
         return false;
     }
     let topic = Some(request.topic).filter(|topic| !topic.is_empty());
@@ -262,14 +263,14 @@ fn fuzz_list_dead_letters(request: v1::ListDeadLettersRequest) -> bool {
 
 fn fuzz_watch(request: v1::WatchRequest) -> bool {
     let mut violations = Violations::new();
-    let namespace = violations.check_namespace("namespace", request.namespace);
+    let namespace = violations.check_namespace_or_default("namespace", request.namespace);
     let query = filter_to_query(&mut violations, namespace, request.filter.unwrap_or_default());
     let positions = parse_cursor(&request.cursor);
     violations.require(positions.is_some(), "cursor", || "expected the cursor of an earlier event".into());
     if let Some(positions) = &positions {
         assert_eq!(parse_cursor(&encode_cursor(positions)).as_ref(), Some(positions));
     }
-    if accepted_value(violations.finish(())).is_none() {
+    if accepted_value(violations.into_result(())).is_none() {
         return false;
     }
     let page = read::list(&*SAMPLE_STORE, &query, None).expect("rows can be read");
@@ -279,15 +280,15 @@ fn fuzz_watch(request: v1::WatchRequest) -> bool {
 
 fn fuzz_forecast(request: v1::ForecastRequest) -> bool {
     let mut violations = Violations::new();
-    let any_duration = MillisRange(1, u64::MAX);
+    let any_duration = DurationBoundsMs(1, u64::MAX);
     let step = request.step.map(|step| wire::delay_from_proto(&mut violations, "step", &step, any_duration));
     let step = step.unwrap_or(Delay::from_millis(60_000));
     let span = request.span.map(|span| wire::delay_from_proto(&mut violations, "span", &span, any_duration));
     let span = span.unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(60)));
-    if accepted_value(violations.finish(())).is_none() {
+    if accepted_value(violations.into_result(())).is_none() {
         return false;
     }
-    let Ok(grid) = Grid::new(Timestamp::from_millis(NOW_MS), step, span) else { return false };
+    let Ok(grid) = ForecastGrid::new(Timestamp::from_millis(NOW_MS), step, span) else { return false };
     assert!(grid.start() <= Timestamp::from_millis(NOW_MS) && grid.end() > grid.start(), "{grid:?}");
     true
 }

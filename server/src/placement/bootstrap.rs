@@ -37,7 +37,7 @@ pub(crate) async fn run(node: &Node, own_member: raft::Member) -> anyhow::Result
     // A node without any replica is new, unless it has finished a bootstrap before. Then it was removed from its
     // cluster, and must not calculate a new layout.
     let was_removed = first_layout.is_some() && node.cluster().layout.replicas_per_partition().is_some();
-    if raft.status().iter().all(|group| group.health == raft::Health::NoReplica) && !was_removed {
+    if raft.group_statuses().iter().all(|group| group.health == raft::Health::NoReplica) && !was_removed {
         first_layout = match config.initial_replica_count {
             Some(replicas) => {
                 // The layout waits for all members. Meanwhile, fail as soon as one of them knows that this node has
@@ -101,10 +101,11 @@ async fn calculate_layout(node: &Node, members: &[raft::Member], replicas: u32) 
 async fn fetch_options(node: &Node, member: &raft::Member) -> BootstrapOptions {
     let mut is_first_failure = true;
     loop {
-        let error = match protocol::BOOTSTRAP_OPTIONS.ask_at_address(node.raft(), member, &(), RESPONSE_TIMEOUT).await {
-            Ok(options) => return options,
-            Err(error) => error,
-        };
+        let error =
+            match protocol::GET_BOOTSTRAP_OPTIONS.ask_at_address(node.raft(), member, &(), RESPONSE_TIMEOUT).await {
+                Ok(options) => return options,
+                Err(error) => error,
+            };
         if std::mem::take(&mut is_first_failure) {
             tracing::info!(peer = member.node, %error, "bootstrap is waiting until every initial member is reachable");
         }

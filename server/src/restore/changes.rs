@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use domain::calendar::{self, Calendars};
-use domain::recovery::{self, Recovery};
-use domain::sale::{self, Order, Sale, Sales, VoucherState};
-use node::cluster::shares::even_share;
+use domain::calendar::{self, CalendarBusiness};
+use domain::recovery::{self, BackupRestoreBusiness};
+use domain::sale::{self, Order, Sale, SaleBusiness, VoucherState};
+use node::cluster::shares::settings_with_even_share;
 use node::partition::commands::wrap_business_command;
 use node::security::vault::Vault;
 use node::validate::DEFAULT_NAMESPACE;
-use scheduler::command::{DeleteTopic, Kind, Pause, SetPause, SetTopic};
+use scheduler::command::{CommandKind, DeleteTopic, Pause, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::Topic;
 use scheduler::time::Timestamp;
@@ -53,30 +53,37 @@ pub(super) fn pause_all_namespaces(
     });
     // The newest settings may resume a namespace. That fires nothing, because `*` sorts first and is paused by then.
     for command in newest.into_values() {
-        replicas.iter_mut().try_for_each(|replica| replica.apply_command(Kind::SetNamespace(command.clone())))?;
+        replicas
+            .iter_mut()
+            .try_for_each(|replica| replica.apply_command(CommandKind::SetNamespace(command.clone())))?;
     }
     Ok(())
 }
 
 /// Gives partition 0 the newest settings of each topic. The running cluster copies them to the other partitions.
-pub(super) fn collect_newest_topic_settings(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
+pub(super) fn merge_topics_into_partition_zero(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let partitions = replicas.len() as u32;
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
         for topic in read::topics(&replica.rows())? {
             let existing = read::find_topic(&partition_zero.rows(), &topic.namespace, &topic.name)?;
-            if topic.version <= existing.map_or(0, |existing| existing.version) {
+            if topic.settings_version <= existing.map_or(0, |existing| existing.settings_version) {
                 continue;
             }
-            let Topic { namespace, name: topic, version, settings, deleted, .. } = topic;
+            let Topic { namespace, name: topic, settings_version: version, settings, deleted, .. } = topic;
             if deleted {
                 let command = DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp };
-                partition_zero.apply_command_at_level(LEVEL_0_4, Kind::DeleteTopic(command))?;
+                partition_zero.apply_command_at_level(LEVEL_0_4, CommandKind::DeleteTopic(command))?;
             } else {
                 // The stored settings include a partition's share of the topic's limits, so calculate the share of
                 // partition 0.
-                let settings = Some(even_share(&settings, 0, partitions));
-                partition_zero.apply_command(Kind::SetTopic(SetTopic { namespace, topic, version, settings }))?;
+                let settings = Some(settings_with_even_share(&settings, 0, partitions));
+                partition_zero.apply_command(CommandKind::SetTopic(SetTopic {
+                    namespace,
+                    topic,
+                    version,
+                    settings,
+                }))?;
             }
         }
     }
@@ -84,15 +91,20 @@ pub(super) fn collect_newest_topic_settings(replicas: &mut [RestoredReplica]) ->
 }
 
 /// Gives partition 0 the newest version of each calendar. The running cluster copies them to the other partitions.
-pub(super) fn collect_newest_calendars(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
+pub(super) fn merge_calendars_into_partition_zero(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
         for namespace in calendar::change_counts_by_namespace(&replica.rows())?.into_keys() {
             for copy in calendar::list_including_deleted(&replica.rows(), &namespace)? {
                 if copy.version > calendar::get_or_empty(&partition_zero.rows(), &namespace, &copy.id)?.version {
-                    let command = calendar::Command { id: copy.id.clone(), kind: Some(calendar::Kind::Copy(copy)) };
-                    partition_zero
-                        .apply_command_at_level(LEVEL_0_3, wrap_business_command::<Calendars>(&namespace, &command))?;
+                    let command = calendar::Command {
+                        id: copy.id.clone(),
+                        kind: Some(calendar::CommandKind::StoreIfNewer(copy)),
+                    };
+                    partition_zero.apply_command_at_level(
+                        LEVEL_0_3,
+                        wrap_business_command::<CalendarBusiness>(&namespace, &command),
+                    )?;
                 }
             }
         }
@@ -115,8 +127,8 @@ pub(super) fn close_sales(replica: &mut RestoredReplica) -> Result<Vec<ClosedSal
         ControlFlow::Continue(())
     })?;
     for closed in &sales {
-        let kind = Some(sale::Kind::Close(sale::CloseSale { sale: closed.sale.clone() }));
-        replica.apply_command(wrap_business_command::<Sales>(&closed.namespace, &sale::Command { kind }))?;
+        let kind = Some(sale::CommandKind::Close(sale::CloseSale { sale: closed.sale.clone() }));
+        replica.apply_command(wrap_business_command::<SaleBusiness>(&closed.namespace, &sale::Command { kind }))?;
     }
     Ok(sales)
 }
@@ -142,7 +154,8 @@ pub(super) fn mark_possibly_sent_gifts(
             pre_restore_secrets: former_secrets,
             ..Default::default()
         };
-        replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(namespace, &command))?;
+        replica
+            .apply_command_at_level(LEVEL_0_4, wrap_business_command::<BackupRestoreBusiness>(namespace, &command))?;
     }
     Ok(gifts.len())
 }
@@ -161,7 +174,8 @@ pub(super) fn mark_gifts_with_lost_key(
     for (namespace, gift_id) in unsent.into_iter().chain(sent) {
         let command =
             recovery::Command { gift_id, restored_at: now.as_millis(), is_gift_key_lost: true, ..Default::default() };
-        replica.apply_command_at_level(LEVEL_0_4, wrap_business_command::<Recovery>(&namespace, &command))?;
+        replica
+            .apply_command_at_level(LEVEL_0_4, wrap_business_command::<BackupRestoreBusiness>(&namespace, &command))?;
     }
     Ok(recovery::for_each_record(&replica.rows(), domain::keys::ORDER, |namespace, order: Order| {
         let states = order.vouchers.iter().map(|voucher| order.voucher_state(voucher, now, LEVEL_0_4));
@@ -174,8 +188,8 @@ pub(super) fn mark_gifts_with_lost_key(
 }
 
 /// Records the backup's time, because a backup does not contain the record of its own completion.
-pub(super) fn record_backup(partition_zero: &mut RestoredReplica, backup_at: u64) -> Result<(), Error> {
-    partition_zero.apply_command(wrap_business_command::<Recovery>(
+pub(super) fn record_backup_time(partition_zero: &mut RestoredReplica, backup_at: u64) -> Result<(), Error> {
+    partition_zero.apply_command(wrap_business_command::<BackupRestoreBusiness>(
         DEFAULT_NAMESPACE,
         &recovery::Command { backup_at, ..Default::default() },
     ))

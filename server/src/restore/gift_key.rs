@@ -42,7 +42,7 @@ pub(super) fn check_decrypts_stored_secrets<'a>(
     let vault = open_vault(config);
     let mut has_secrets = false;
     let mut key_matches = false;
-    let mut try_decrypt = |encryption_context: &[&str], secret: Option<&domain::secret::Secret>| {
+    let mut try_decrypt = |encryption_context: &[&str], secret: Option<&domain::secret::HashedAndEncryptedSecret>| {
         if let Some(secret) = secret {
             has_secrets = true;
             key_matches |=

@@ -67,7 +67,7 @@ pub enum Error {
     Failed(String),
     /// The command cannot be carried out as it was given.
     #[error("{0}")]
-    Refused(String),
+    InvalidUsage(String),
     /// The gift key is missing, or is not the old cluster's.
     #[error(
         "{0}; set gift.key_file in --config to the old cluster's key, or give --gift-key-lost to restore without links and codes"
@@ -79,7 +79,7 @@ impl Error {
     pub fn exit_code(&self) -> u8 {
         match self {
             Error::Failed(_) => 1,
-            Error::Refused(_) => 2,
+            Error::InvalidUsage(_) => 2,
             Error::GiftKey(_) => node::config::Error::EXIT_CODE,
         }
     }
@@ -88,7 +88,9 @@ impl Error {
 impl From<raft::Error> for Error {
     fn from(error: raft::Error) -> Self {
         match error {
-            raft::Error::UnusableDirectory { .. } | raft::Error::Config { .. } => Error::Refused(error.to_string()),
+            raft::Error::UnusableDirectory { .. } | raft::Error::Config { .. } => {
+                Error::InvalidUsage(error.to_string())
+            }
             _ => Error::Failed(error.to_string()),
         }
     }
@@ -107,16 +109,18 @@ impl From<scheduler::store::StoreError> for Error {
 /// the gift key.
 pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timestamp) -> Result<Report, Error> {
     let Options { partitions, planned, gift_key_lost, placement } = options;
-    RestoreTarget::check_dir_is_usable(&config.data_dir).map_err(|error| {
-        match raft::Config::is_data_dir_used(&config.data_dir) {
-            true => Error::Refused(format!("{error}. If this restore has finished before, start the node instead")),
+    RestoreTarget::check_dir_is_usable(&config.data_dir).map_err(
+        |error| match raft::Config::was_data_dir_ever_used(&config.data_dir) {
+            true => {
+                Error::InvalidUsage(format!("{error}. If this restore has finished before, start the node instead"))
+            }
             false => error.into(),
-        }
-    })?;
+        },
+    )?;
     let sources = Sources::open(from)?;
     if sources.old_cluster_name == config.cluster_name {
         let name = &sources.old_cluster_name;
-        return Err(Error::Refused(format!(
+        return Err(Error::InvalidUsage(format!(
             "--cluster: expected a new name, not {name:?}, so that old nodes cannot join"
         )));
     }
@@ -130,7 +134,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let is_key_lost =
         gift_key_lost && !sources.manifest().is_some_and(|manifest| gift_key::matches_backup(config, manifest));
 
-    let old_partition_count = sources.newest_copies.len() as u32;
+    let old_partition_count = sources.newest_copy_by_partition.len() as u32;
     let partitions = split::new_partition_count(partitions, old_partition_count)?;
     let is_split = partitions > old_partition_count;
     let layout =
@@ -138,7 +142,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     let layout = layout.transpose()?;
     let target = RestoreTarget::create(raft::Config { partitions, ..raft_config(config) })?;
     let mut replicas = Vec::new();
-    for (partition, (source, copy)) in (0..).zip(&sources.newest_copies) {
+    for (partition, (source, copy)) in (0..).zip(&sources.newest_copy_by_partition) {
         let belongs_to_other_nodes =
             layout.as_ref().is_some_and(|layout| !layout.has_replica(partition, config.node_id));
         if belongs_to_other_nodes && copy.is_backup && !is_split {
@@ -146,7 +150,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
             continue;
         }
         let store = if is_split {
-            target.copy_old_partition(partition, source)
+            target.copy_partition_to_split(partition, source)
         } else {
             target.copy_partition(partition, source)
         }?;
@@ -156,21 +160,22 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     if now < newest_watermark {
         let now = rfc3339(now.as_millis());
         let newest_watermark = rfc3339(newest_watermark.as_millis());
-        return Err(Error::Refused(format!(
+        return Err(Error::InvalidUsage(format!(
             "this machine's clock ({now}) is behind the newest data ({newest_watermark}): set the clock"
         )));
     }
     // With `placement`, all nodes must use the same time, so the operator's replaces this machine's.
-    let now = placement.map_or(Ok(now), |placement| placement.checked_time(newest_watermark, now))?;
+    let now = placement.map_or(Ok(now), |placement| placement.validated_restore_time(newest_watermark, now))?;
     if !gift_key_lost {
-        let from_survivors = replicas.iter().zip(&sources.newest_copies).filter(|(_, (_, copy))| !copy.is_backup);
+        let from_survivors =
+            replicas.iter().zip(&sources.newest_copy_by_partition).filter(|(_, (_, copy))| !copy.is_backup);
         gift_key::check_decrypts_stored_secrets(config, from_survivors.map(|(replica, _)| replica))?;
     }
     if sources.manifest().is_some() && planned {
         planned::check_backup_was_paused(&replicas)?;
     }
     let wallet_differences =
-        if sources.has_survivor_dirs() { wallets::find_differences(&replicas)? } else { Vec::new() };
+        if sources.has_data_directories() { wallets::find_differences(&replicas)? } else { Vec::new() };
     if is_split {
         replicas = split::divide(&target, replicas, partitions)?;
     }
@@ -186,8 +191,8 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
     }
     let old_feature_levels = replicas.iter().map(RestoredReplica::feature_level).collect::<Result<Vec<_>, _>>()?;
     changes::pause_all_namespaces(&mut replicas, &sources.old_cluster_name, now)?;
-    changes::collect_newest_topic_settings(&mut replicas)?;
-    changes::collect_newest_calendars(&mut replicas)?;
+    changes::merge_topics_into_partition_zero(&mut replicas)?;
+    changes::merge_calendars_into_partition_zero(&mut replicas)?;
     // The vault encrypts and decrypts with the gift key.
     let vault = gift_key::open_vault(config).ok();
     for (replica, level) in replicas.iter_mut().zip(old_feature_levels) {
@@ -201,15 +206,19 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         }
     }
     if let (Some(manifest), Some(partition_zero)) = (sources.manifest(), replicas.first_mut()) {
-        changes::record_backup(partition_zero, manifest.time_ms)?;
+        changes::record_backup_time(partition_zero, manifest.time_ms)?;
     }
     for survivor in sources.survivor_dirs() {
         let copied = rpc::copy_pending_audit(survivor, &config.data_dir);
         copied.map_err(|error| Error::Failed(format!("copy the audit entries of {}: {error}", survivor.display())))?;
     }
     // Running clients ignore a leader whose term is lower than one that they have seen, so exceed all old terms.
-    let term = sources.newest_copies.iter().map(|(source, _)| source.last_term_and_index().0 + 1).fold(epoch, u64::max);
-    let stores = replicas.into_iter().map(RestoredReplica::into_store_and_index).collect();
+    let term = sources
+        .newest_copy_by_partition
+        .iter()
+        .map(|(source, _)| source.last_term_and_index().0 + 1)
+        .fold(epoch, u64::max);
+    let stores = replicas.into_iter().map(RestoredReplica::into_store_and_applied_index).collect();
     match layout.zip(config.initial_replica_count) {
         Some((layout, count)) => {
             let written = node::cluster::layout::Layout::write_initial_replica_count(&config.data_dir, count);
@@ -226,7 +235,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
 fn raft_config(config: &Config) -> raft::Config {
     let member = raft::Member {
         node: config.node_id,
-        endpoint: config.advertise_client.clone().unwrap_or_else(|| config.listen_client.to_string()),
+        client_endpoint: config.advertise_client.clone().unwrap_or_else(|| config.listen_client.to_string()),
         peer_endpoint: config.advertise_peers.clone().unwrap_or_else(|| config.listen_peers.to_string()),
     };
     let log = raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() };

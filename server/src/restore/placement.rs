@@ -4,7 +4,7 @@
 //! get the same rows, so nothing that differs between the nodes may reach them. That includes their clocks.
 
 use node::config::Config;
-use raft::restore::Layout;
+use raft::restore::RestoredClusterLayout;
 use scheduler::time::{Delay, Timestamp};
 use scheduler::upgrade::max_supported_level;
 use sha2::{Digest, Sha256};
@@ -38,7 +38,7 @@ impl PlacementOptions {
         partitions: u32,
         planned: bool,
         is_gift_key_lost: bool,
-    ) -> Result<Layout, Error> {
+    ) -> Result<RestoredClusterLayout, Error> {
         let replicas = config
             .initial_replica_count
             .ok_or_else(|| invalid_option("--placed", "cluster.replicas in the configuration"))?;
@@ -57,7 +57,7 @@ impl PlacementOptions {
         // The fingerprint shows whether all nodes have restored the same source with the same options.
         let ids: Vec<u64> = members.iter().map(|member| member.node).collect();
         let last_entries: Vec<_> =
-            sources.newest_copies.iter().map(|(source, _)| source.last_term_and_index()).collect();
+            sources.newest_copy_by_partition.iter().map(|(source, _)| source.last_term_and_index()).collect();
         let build = (env!("CARGO_PKG_VERSION"), max_supported_level());
         let fingerprint_inputs = (
             build,
@@ -70,16 +70,20 @@ impl PlacementOptions {
             &voters,
         );
         let hash = Sha256::digest(format!("{fingerprint_inputs:?}"));
-        Ok(Layout { members, voters, fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1) })
+        Ok(RestoredClusterLayout {
+            members,
+            voter_nodes_by_partition: voters,
+            fingerprint: u16::from_be_bytes([hash[0], hash[1]]).max(1),
+        })
     }
 
     /// Returns the time of the restore. `newest` is the time of the newest data, and `now` is this machine's time.
-    pub(super) fn checked_time(&self, newest: Timestamp, now: Timestamp) -> Result<Timestamp, Error> {
+    pub(super) fn validated_restore_time(&self, newest: Timestamp, now: Timestamp) -> Result<Timestamp, Error> {
         if (newest..=now).contains(&self.time) && self.time.after(RESTORE_TIME_AGE_MAX) >= now {
             return Ok(self.time);
         }
         let [newest, now, given] = [newest, now, self.time].map(|time| rfc3339(time.as_millis()));
-        Err(Error::Refused(format!(
+        Err(Error::InvalidUsage(format!(
             "--time: expected a time of the last 24 hours between the newest data ({newest}) and this machine's clock \
              ({now}), got {given}"
         )))
@@ -111,5 +115,5 @@ impl PlacementOptions {
 }
 
 fn invalid_option(option: &str, expected: &str) -> Error {
-    Error::Refused(format!("{option}: expected {expected}"))
+    Error::InvalidUsage(format!("{option}: expected {expected}"))
 }

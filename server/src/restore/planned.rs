@@ -14,8 +14,8 @@ use super::sources::Sources;
 
 /// Rejects a backup together with data directories. If either had every write, the other would not be needed.
 pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
-    if sources.manifest().is_some() && sources.has_survivor_dirs() {
-        return Err(Error::Refused(
+    if sources.manifest().is_some() && sources.has_data_directories() {
+        return Err(Error::InvalidUsage(
             "--planned: expected a backup alone, or only data directories; after a failure, restore without --planned"
                 .into(),
         ));
@@ -27,7 +27,7 @@ pub(super) fn check_sources(sources: &Sources) -> Result<(), Error> {
 pub(super) fn check_backup_was_paused(replicas: &[RestoredReplica]) -> Result<(), Error> {
     for replica in replicas {
         if read::namespace(&replica.rows(), EVERY_NAMESPACE)?.pause.is_none() {
-            return Err(Error::Refused(
+            return Err(Error::InvalidUsage(
                 "--planned: expected a backup that was taken after `bosingak namespace pause '*'`; \
                  take a new one, or restore without --planned"
                     .into(),
@@ -47,8 +47,8 @@ pub(super) fn keep_login_sessions(replica: &RestoredReplica, epoch: u64) -> Resu
             return ControlFlow::Continue(());
         }
         // Sessions that an earlier restore has ended stay ended.
-        user.sessions.retain(|session| session.epoch == old_epoch);
-        user.sessions.iter_mut().for_each(|session| session.epoch = epoch);
+        user.sessions.retain(|session| session.cluster_epoch == old_epoch);
+        user.sessions.iter_mut().for_each(|session| session.cluster_epoch = epoch);
         let mut batch = Batch::default();
         batch.put(&keys::user(&namespace, &user.id), &stored::encode(&user));
         write_result = replica.write(batch);

@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use domain::Domains;
-use node::replica::machine::{self, RaftRows};
+use node::replica::machine::{self, StoreReadAdapter};
 use prost::Message;
 use raft::restore::PartitionSource;
 use raft::{Batch, Store};
-use scheduler::command::{Command, Entry, Kind};
+use scheduler::command::{Command, CommandKind, Entry};
 use scheduler::machine::Machine;
 use scheduler::overlay::Overlay;
 use scheduler::record::Meta;
@@ -39,7 +39,7 @@ impl RestoredReplica {
 
     /// Opens rows whose last entry has this index.
     pub fn new(partition: u32, store: Store, last_index: u64) -> Result<RestoredReplica, Error> {
-        let machine = Machine::open(Domains, &RaftRows(&store))?;
+        let machine = Machine::open(Domains, &StoreReadAdapter(&store))?;
         Ok(RestoredReplica { partition, store, machine, last_index, is_read_only: false })
     }
 
@@ -61,8 +61,8 @@ impl RestoredReplica {
         Ok(self.store.write(batch).map_err(raft::Error::from)?)
     }
 
-    pub fn rows(&self) -> RaftRows<'_> {
-        RaftRows(&self.store)
+    pub fn rows(&self) -> StoreReadAdapter<'_> {
+        StoreReadAdapter(&self.store)
     }
 
     pub fn watermark(&self) -> Timestamp {
@@ -87,16 +87,16 @@ impl RestoredReplica {
         batch.put(&scheduler::keys::meta(), &meta.to_value());
         self.write(batch)?;
         self.last_index = self.last_index.max(index);
-        Ok(self.machine.reload_from_store(&RaftRows(&self.store))?)
+        Ok(self.machine.reload_from_store(&StoreReadAdapter(&self.store))?)
     }
 
     /// Applies a command in its own entry. Time stays at the watermark, so nothing fires.
-    pub fn apply_command(&mut self, kind: Kind) -> Result<(), Error> {
+    pub fn apply_command(&mut self, kind: CommandKind) -> Result<(), Error> {
         self.apply_command_at_level(LEVEL_0_2, kind)
     }
 
     /// Like [`Self::apply_command`], for a command of a later feature level. That level is then in force.
-    pub fn apply_command_at_level(&mut self, level: u32, kind: Kind) -> Result<(), Error> {
+    pub fn apply_command_at_level(&mut self, level: u32, kind: CommandKind) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());
         }
@@ -110,22 +110,22 @@ impl RestoredReplica {
     }
 
     /// Returns the rows, and the index of their last entry.
-    pub fn into_store_and_index(self) -> (Store, u64) {
+    pub fn into_store_and_applied_index(self) -> (Store, u64) {
         (self.store, self.last_index)
     }
 
     fn apply(&mut self, index: u64, entry: Bytes) -> Result<Vec<Reply>, Error> {
-        let rows = RaftRows(&self.store);
+        let rows = StoreReadAdapter(&self.store);
         let mut overlay = Overlay::new(&rows);
         let applied = self.machine.apply(index, entry.clone(), &mut overlay).map_err(|halt| {
             let reason = format!("partition {} {halt}", self.partition);
             match Entry::decode(entry).is_ok_and(|entry| entry.feature_level > max_supported_level()) {
-                true => Error::Refused(format!("{reason}: use the newer build")),
+                true => Error::InvalidUsage(format!("{reason}: use the newer build")),
                 false => Error::Failed(reason),
             }
         })?;
         let mut batch = Batch::default();
-        machine::write_overlay(&overlay, &mut batch);
+        machine::add_overlay_to_batch(&overlay, &mut batch);
         self.store.write(batch).map_err(raft::Error::from)?;
         Ok(applied.replies)
     }

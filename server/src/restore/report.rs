@@ -84,17 +84,19 @@ impl Report {
         epoch: u64,
         now: Timestamp,
     ) -> Report {
-        let old_count = sources.newest_copies.len();
+        let old_count = sources.newest_copy_by_partition.len();
         // If the restore splits partitions, the new partition `n` comes from the old partition `n % old_count`.
         let partitions =
-            sources.newest_copies.iter().cycle().zip(replicas).map(|((source, copy), replica)| PartitionReport {
-                partition: replica.partition,
-                last_index: source.last_term_and_index().1,
-                time: rfc3339(replica.watermark().as_millis()),
-                age_ms: now.since(replica.watermark()).as_millis(),
-                from: copy.dir.display().to_string(),
-                from_backup: copy.is_backup,
-                parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
+            sources.newest_copy_by_partition.iter().cycle().zip(replicas).map(|((source, copy), replica)| {
+                PartitionReport {
+                    partition: replica.partition,
+                    last_index: source.last_term_and_index().1,
+                    time: rfc3339(replica.watermark().as_millis()),
+                    age_ms: now.since(replica.watermark()).as_millis(),
+                    from: copy.dir.display().to_string(),
+                    from_backup: copy.is_backup,
+                    parent: (replicas.len() > old_count).then_some(replica.partition % old_count as u32),
+                }
             });
         Report {
             data: config.data_dir.display().to_string(),
@@ -110,7 +112,7 @@ impl Report {
         }
     }
 
-    pub(super) fn set_layout(&mut self, layout: &raft::restore::Layout) {
+    pub(super) fn set_layout(&mut self, layout: &raft::restore::RestoredClusterLayout) {
         let partitions =
             (0..self.partitions.len() as u32).filter(|partition| layout.has_replica(*partition, self.node)).collect();
         self.placement = Some(PlacementReport { fingerprint: format!("{:04x}", layout.fingerprint), partitions });

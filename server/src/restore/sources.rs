@@ -6,8 +6,8 @@
 use std::path::{Path, PathBuf};
 
 use node::cluster::format_partition_list;
-use node::replica::machine::RaftRows;
-use raft::restore::{PartitionSource, SurvivingDataDir};
+use node::replica::machine::StoreReadAdapter;
+use raft::restore::{PartitionSource, StoppedNodeDataDir};
 use scheduler::record::Meta;
 
 use super::Error;
@@ -17,7 +17,7 @@ use crate::backup::manifest::{self, Manifest};
 pub(super) struct Sources {
     pub old_cluster_name: String,
     /// The newest copy of each partition.
-    pub newest_copies: Vec<(PartitionSource, CopyInfo)>,
+    pub newest_copy_by_partition: Vec<(PartitionSource, CopyInfo)>,
     /// The data directories stay locked while these exist.
     directories: Vec<SourceDirectory>,
 }
@@ -40,7 +40,7 @@ struct SourceDirectory {
 
 enum SourceContent {
     Backup(Manifest),
-    Survivor(SurvivingDataDir),
+    Survivor(StoppedNodeDataDir),
 }
 
 impl Sources {
@@ -70,7 +70,7 @@ impl Sources {
             )));
         }
         partitions.iter().try_for_each(|(_, info)| check_same_epoch(&partitions[0].1, info))?;
-        Ok(Sources { old_cluster_name: cluster.to_owned(), newest_copies: partitions, directories })
+        Ok(Sources { old_cluster_name: cluster.to_owned(), newest_copy_by_partition: partitions, directories })
     }
 
     /// Returns the manifest of the backup, if there is one.
@@ -85,20 +85,20 @@ impl Sources {
 
     /// Returns whether any source is a data directory. If not, all partitions come from one backup, and are consistent
     /// with each other.
-    pub fn has_survivor_dirs(&self) -> bool {
+    pub fn has_data_directories(&self) -> bool {
         self.survivor_dirs().next().is_some()
     }
 }
 
 impl SourceDirectory {
     fn open(path: &Path) -> Result<SourceDirectory, Error> {
-        let report = crate::verify::verify(path).map_err(|error| Error::Refused(format!("--from: {error}")))?;
+        let report = crate::verify::verify(path).map_err(|error| Error::InvalidUsage(format!("--from: {error}")))?;
         if !report.is_fine() {
             return Err(Error::Failed(report.text().trim_end().to_owned()));
         }
         let content = match report.manifest {
             Some(manifest) => SourceContent::Backup(manifest),
-            None => SourceContent::Survivor(SurvivingDataDir::open(path)?),
+            None => SourceContent::Survivor(StoppedNodeDataDir::open(path)?),
         };
         Ok(SourceDirectory { path: path.to_owned(), content })
     }
@@ -151,7 +151,7 @@ impl SourceDirectory {
             }
         };
         let Some(source) = source else { return Ok(None) };
-        let meta = scheduler::read::meta(&RaftRows(&source.open_rows()?))?;
+        let meta = scheduler::read::meta(&StoreReadAdapter(&source.open_rows()?))?;
         let info = CopyInfo {
             dir: self.path.clone(),
             is_backup: self.manifest().is_some(),
@@ -196,7 +196,7 @@ fn different_clusters_error(one: &Path, other: &Path, difference: &str) -> Error
 }
 
 fn invalid_option(expected: &str) -> Error {
-    Error::Refused(format!("--from: expected {expected}"))
+    Error::InvalidUsage(format!("--from: expected {expected}"))
 }
 
 #[cfg(test)]
@@ -230,7 +230,7 @@ mod tests {
             for _ in 0..2 {
                 match (newest_copy(3, copies.clone()), expected) {
                     (Ok(Some(((), chosen))), Ok(dir)) => assert_eq!(chosen.dir, Path::new(dir)),
-                    (Err(Error::Refused(reason)), Err(words)) => assert!(reason.contains(words), "{reason}"),
+                    (Err(Error::InvalidUsage(reason)), Err(words)) => assert!(reason.contains(words), "{reason}"),
                     (found, _) => panic!("expected {expected:?}, got {found:?}"),
                 }
                 copies.reverse();

@@ -5,7 +5,7 @@
 //!
 //! The old partition is called the **parent**, and the new ones are its **children**.
 
-use node::cluster::shares::even_share;
+use node::cluster::shares::settings_with_even_share;
 use node::replica::routing;
 use raft::restore::RestoreTarget;
 use raft::{Batch, Store};
@@ -28,7 +28,7 @@ pub(super) fn new_partition_count(requested: Option<u32>, old: u32) -> Result<u3
     match requested {
         None => Ok(old),
         Some(requested) if allowed_counts.clone().any(|count| count == requested) => Ok(requested),
-        Some(requested) => Err(Error::Refused(format!(
+        Some(requested) => Err(Error::InvalidUsage(format!(
             "--partitions: expected the source's {old} times a power of two (one of {}), got {requested}",
             allowed_counts.map(|count| count.to_string()).collect::<Vec<_>>().join(", ")
         ))),
@@ -56,12 +56,12 @@ pub(super) fn divide(
         }
         domain::split::divide_rows(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
-        let (store, index) = parent.into_store_and_index();
+        let (store, applied_index) = parent.into_store_and_applied_index();
         target.discard_old_partition(number, store)?;
         for ChildPartition { partition, store, batch } in split.children {
             // The flush frees the write buffers for the next parent's children.
             store.write(batch).and_then(|()| store.flush()).map_err(raft::Error::from)?;
-            replicas.push(RestoredReplica::new(partition, store, index)?);
+            replicas.push(RestoredReplica::new(partition, store, applied_index)?);
         }
     }
     replicas.sort_by_key(|replica| replica.partition);
@@ -97,12 +97,12 @@ impl ChildPartitions for PartitionSplit {
 
     fn settings_for_child(&self, child: usize, settings: &TopicSettings) -> TopicSettings {
         // Each new partition gets an equal part of the topic's concurrency and rate limits.
-        even_share(settings, self.children[child].partition, self.new_count)
+        settings_with_even_share(settings, self.children[child].partition, self.new_count)
     }
 
     fn write(&mut self, child: usize, change: WriteRef<'_>) -> Result<(), StoreError> {
         let ChildPartition { store, batch, .. } = &mut self.children[child];
-        node::replica::machine::write_change(change, batch);
+        node::replica::machine::add_change_to_batch(change, batch);
         if batch.size_bytes() < BATCH_BYTES {
             return Ok(());
         }

@@ -59,12 +59,12 @@ pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<Walle
         |namespace: &str, id: &str| &replicas[routing::partition_of(namespace, id, replicas.len() as u32) as usize];
     let mut suspects = BTreeSet::new();
     for replica in replicas {
-        wallet::for_each_order_movement(
+        wallet::for_each_debit_and_refund(
             &replica.rows(),
             |namespace, user, debit_id, Movement { reference, at: changed_at_ms, .. }| {
                 // `reference` is the id of the payment, which for an order consists of the ids of the sale and the
                 // order.
-                if subject::parse_order(&reference)
+                if subject::parse_sale_and_order(&reference)
                     .is_some_and(|(sale, _)| may_lack_change(replica_of(&namespace, sale), changed_at_ms))
                 {
                     suspects.insert(SuspectPayment { namespace, user, payment: reference, debit_id });
@@ -83,7 +83,7 @@ pub(super) fn find_differences(replicas: &[RestoredReplica]) -> Result<Vec<Walle
     }
     let mut differences = Vec::new();
     for SuspectPayment { namespace, user, payment, debit_id } in suspects {
-        let Some((sale, order)) = subject::parse_order(&payment) else { continue };
+        let Some((sale, order)) = subject::parse_sale_and_order(&payment) else { continue };
         let debit = wallet::get_accepted_debit(&replica_of(&namespace, &user).rows(), &namespace, &user, &debit_id)?;
         // An order can be paid again after a failed payment, which replaces the row.
         let record = payment::get(&replica_of(&namespace, sale).rows(), &namespace, &payment)?
@@ -106,7 +106,7 @@ fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
 
 /// Returns the missing side and its amount. Debits and refunds in flight are no difference, because they are repeated.
 fn missing_side(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(MissingSide, u64)> {
-    let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.owed_refund_won();
+    let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.total_owed_refund_won();
     let (kind, won) = match (debit, payment) {
         (None, None) => return None,
         (Some(debit), None) => (MissingSide::Order, debit.won.saturating_sub(debit.refunded_won)),

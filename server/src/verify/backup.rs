@@ -4,8 +4,8 @@ use std::fs;
 use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
-use node::replica::machine::RaftRows;
-use raft::verify::{Damage, Finding, Partition};
+use node::replica::machine::StoreReadAdapter;
+use raft::verify::{DamageKind, Finding, PartitionRows};
 use scheduler::upgrade::max_supported_level;
 use sha2::{Digest, Sha256};
 
@@ -27,7 +27,7 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
     let mut report = Report { dir: dir.to_owned(), is_backup: true, ..Report::default() };
     let manifest = match Manifest::parse(&bytes) {
         Ok(manifest) => manifest,
-        Err(reason) => return Ok(Report { file_findings: vec![damage(MANIFEST_FILE, reason)], ..report }),
+        Err(reason) => return Ok(Report { file_findings: vec![damage_finding(MANIFEST_FILE, reason)], ..report }),
     };
     if manifest.feature_level > max_supported_level() {
         return Err(Error::WrittenByNewerBuild { dir: dir.to_owned(), level: manifest.feature_level });
@@ -35,16 +35,16 @@ pub(super) fn verify(dir: &Path) -> Result<Report, Error> {
     for file in &manifest.files {
         match sha256(&dir.join(&file.path)) {
             Ok(hash) if hash == file.sha256 => {}
-            Ok(_) => {
-                report.file_findings.push(damage(&file.path, format!("its SHA-256 is not the one in {MANIFEST_FILE}")))
-            }
+            Ok(_) => report
+                .file_findings
+                .push(damage_finding(&file.path, format!("its SHA-256 is not the one in {MANIFEST_FILE}"))),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
                 return Err(unreadable(&file.path, error).into());
             }
-            Err(error) => report.file_findings.push(damage(&file.path, error)),
+            Err(error) => report.file_findings.push(damage_finding(&file.path, error)),
         }
         if file.path.ends_with(".sst") {
-            report.file_summary.tables += 1;
+            report.file_summary.table_files += 1;
             report.file_summary.table_bytes += file.bytes;
         }
     }
@@ -60,29 +60,29 @@ fn check_rows_and_accounts(manifest: &Manifest, report: &mut Report) {
         let path = manifest::partition_folder(number);
         let mut check = || -> anyhow::Result<()> {
             let store = raft::backup::verify_and_open(&report.dir.join(&path))?;
-            report.partitions.push(super::check_partition(&Partition {
+            report.partitions.push(super::check_partition(&PartitionRows {
                 number,
                 path: &path,
                 store: &store,
                 applied_index: partition.index,
             }));
-            Ok(accounts.add_partition_ledger(&RaftRows(&store), manifest.time_ms)?)
+            Ok(accounts.add_partition_ledger(&StoreReadAdapter(&store), manifest.time_ms)?)
         };
         if let Err(error) = check() {
-            report.file_findings.push(damage(path, error));
+            report.file_findings.push(damage_finding(path, error));
         }
     }
     if report.is_fine() && accounts != manifest.accounts {
-        report.file_findings.push(damage(MANIFEST_FILE, "its account totals do not match the rows"));
+        report.file_findings.push(damage_finding(MANIFEST_FILE, "its account totals do not match the rows"));
     }
 }
 
-fn damage(path: impl AsRef<Path>, description: impl ToString) -> Finding {
+fn damage_finding(path: impl AsRef<Path>, description: impl ToString) -> Finding {
     Finding {
         path: path.as_ref().to_owned(),
         offset: None,
         description: description.to_string(),
-        damage: Some(Damage::Backup),
+        damage_kind: Some(DamageKind::Backup),
     }
 }
 

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use node::replica::machine::RaftRows;
-use raft::verify::{Finding, Partition};
+use node::replica::machine::StoreReadAdapter;
+use raft::verify::{Finding, PartitionRows};
 use scheduler::upgrade::max_supported_level;
 use scheduler::verify::{Problem, Summary};
 use serde_json::{Value, json};
@@ -80,7 +80,7 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     let mut newer_build_error = None;
     let files = raft::verify::check_directory(dir, &mut |finding| findings.push(finding), &mut |partition| {
         // If the partition's meta row is unreadable, the check of the rows reports it.
-        let level = scheduler::read::meta(&RaftRows(partition.store)).map_or(0, |meta| meta.feature_level);
+        let level = scheduler::read::meta(&StoreReadAdapter(partition.store)).map_or(0, |meta| meta.feature_level);
         if level > max_supported_level() {
             newer_build_error = Some(Error::WrittenByNewerBuild { dir: dir.to_owned(), level });
         } else {
@@ -93,24 +93,25 @@ pub fn verify(dir: &Path) -> Result<Report, Error> {
     Ok(Report { dir: dir.to_owned(), file_summary: files, file_findings: findings, partitions, ..Report::default() })
 }
 
-fn check_partition(partition: &Partition<'_>) -> PartitionCheck {
+fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
     let mut problems = Vec::new();
     let mut record_problem = |problem| {
         if problems.len() < REPORTED_PROBLEMS_MAX {
             problems.push(problem);
         }
     };
-    let result =
-        scheduler::verify::check_rows(&RaftRows(partition.store), &mut record_problem).and_then(|mut summary| {
+    let result = scheduler::verify::check_rows(&StoreReadAdapter(partition.store), &mut record_problem).and_then(
+        |mut summary| {
             // Series are checked against their triggers, so those must be consistent first.
             if summary.problems == 0 {
-                domain::series::verify(&RaftRows(partition.store), &mut |problem| {
+                domain::series::verify(&StoreReadAdapter(partition.store), &mut |problem| {
                     summary.problems += 1;
                     record_problem(problem);
                 })?;
             }
             Ok(summary)
-        });
+        },
+    );
     let (mut summary, read_error) = match result {
         Ok(summary) => (summary, None),
         Err(error) => (Summary::default(), Some(error.to_string())),
@@ -134,7 +135,7 @@ impl Report {
     /// Returns whether nothing is damaged and all rows are consistent.
     pub fn is_fine(&self) -> bool {
         // A finding without damage is harmless.
-        self.file_findings.iter().all(|finding| finding.damage.is_none())
+        self.file_findings.iter().all(|finding| finding.damage_kind.is_none())
             && self.partitions.iter().all(PartitionCheck::is_fine)
     }
 
@@ -165,12 +166,12 @@ impl Report {
                 self.file_summary.log_segments, self.file_summary.log_records
             )?;
         }
-        writeln!(out, "tables: {}, {} bytes", self.file_summary.tables, self.file_summary.table_bytes)?;
+        writeln!(out, "tables: {}, {} bytes", self.file_summary.table_files, self.file_summary.table_bytes)?;
         for partition in &self.partitions {
             let Summary {
                 applied_index: applied,
                 triggers,
-                ids,
+                id_records: ids,
                 completed_in_runs,
                 ended_individually: ended,
                 rows,
@@ -202,7 +203,7 @@ impl Report {
         for finding in &self.file_findings {
             let location = finding.offset.map_or_else(String::new, |offset| format!(" at offset {offset}"));
             let path = if finding.path.as_os_str().is_empty() { Path::new(".") } else { &finding.path };
-            match finding.damage {
+            match finding.damage_kind {
                 None => writeln!(out, "\nharmless: {}{location}: {}", path.display(), finding.description)?,
                 Some(damage) => {
                     writeln!(out, "\nDAMAGE: {}{location}: {}", path.display(), finding.description)?;
@@ -236,9 +237,9 @@ impl Report {
                 "path": finding.path.display().to_string(),
                 "offset": finding.offset,
                 "what": finding.description,
-                "damage": finding.damage.is_some(),
-                "means": finding.damage.map(raft::verify::Damage::effect),
-                "to_do": finding.damage.map(raft::verify::Damage::remedy),
+                "damage": finding.damage_kind.is_some(),
+                "means": finding.damage_kind.map(raft::verify::DamageKind::effect),
+                "to_do": finding.damage_kind.map(raft::verify::DamageKind::remedy),
             })
         });
         let node_identity = self.file_summary.node_identity.as_ref();
@@ -250,7 +251,7 @@ impl Report {
             }),
             "backup": self.manifest.as_ref().map(|backup| json!({ "cluster": backup.cluster, "time": backup.time })),
             "log": { "segments": self.file_summary.log_segments, "records": self.file_summary.log_records },
-            "tables": { "files": self.file_summary.tables, "bytes": self.file_summary.table_bytes },
+            "tables": { "files": self.file_summary.table_files, "bytes": self.file_summary.table_bytes },
             "partitions": self.partitions.iter().map(PartitionCheck::json).collect::<Vec<_>>(),
             "findings": findings.collect::<Vec<_>>(),
         })
@@ -280,7 +281,7 @@ impl PartitionCheck {
             "rows": self.summary.rows,
             "topics": self.summary.topics,
             "triggers": self.summary.triggers,
-            "ids": self.summary.ids,
+            "ids": self.summary.id_records,
             "completed_in_runs": self.summary.completed_in_runs,
             "ended": self.summary.ended_individually,
             "unreadable": self.read_error,

@@ -77,7 +77,7 @@ async fn prepared_gifts_are_sent_once_and_their_senders_are_notified() {
     let [cancelled, first, duplicate] = &turns(&world, &["g0", "g1", "g2"]).await[..] else { panic!("three results") };
     assert!(cancelled.over && !first.resumed && !duplicate.resumed);
     assert!(
-        row(&world, "g1").is_some_and(|row| row.first_turn_entry.is_some()),
+        row(&world, "g1").is_some_and(|row| row.first_turn_start.is_some()),
         "the turn did not use the preparation"
     );
     assert_eq!(world.get("g1").await.state(), GiftState::Sending);
@@ -125,7 +125,7 @@ async fn no_turn_begins_on_a_channel_that_the_executor_lacks_or_cannot_serve_now
     assert_eq!(world.get("g1").await.state(), GiftState::Reserved);
     assert_eq!(begin(Email).await, (Sms, false, 1));
     assert!(
-        row(&world, "g1").is_some_and(|row| row.first_turn_entry.is_some()),
+        row(&world, "g1").is_some_and(|row| row.first_turn_start.is_some()),
         "the turn did not use the preparation"
     );
     assert_eq!(begin(Sms).await, (Sms, true, 0));

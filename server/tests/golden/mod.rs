@@ -14,13 +14,13 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use files::{packed, tree, unpack};
-use node::replica::machine::{EntryReplies, PartitionMachine, RaftRows};
+use node::replica::machine::{EntryReplies, PartitionMachine, StoreReadAdapter};
 use raft::Node;
 use scheduler::command::run_codec::{self, Success};
 use scheduler::command::*;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::read::{self, ListQuery, TriggerView};
-use scheduler::reply::{Outcome, Reply};
+use scheduler::reply::{Reply, TriggerStatus};
 use server::verify::verify;
 
 use crate::bare_node::{self, LIMIT, PARTITIONS};
@@ -33,7 +33,7 @@ pub fn golden_file(name: &str) -> PathBuf {
 }
 
 async fn open(dir: &Path) -> Node<PartitionMachine> {
-    bare_node::open("kept", dir, |config| config.checkpoints.log_bytes = 48 << 10).await.expect("it opens")
+    bare_node::open("kept", dir, |config| config.checkpoints.after_applied_bytes = 48 << 10).await.expect("it opens")
 }
 
 /// Shuts the node down and releases its data directory.
@@ -42,7 +42,7 @@ async fn close(node: Node<PartitionMachine>) {
     drop(node);
 }
 
-async fn propose(node: &Node<PartitionMachine>, partition: u32, time: u64, commands: Vec<Kind>) -> EntryReplies {
+async fn propose(node: &Node<PartitionMachine>, partition: u32, time: u64, commands: Vec<CommandKind>) -> EntryReplies {
     let answers = bare_node::propose(node, partition, time, commands).await.expect("it is applied");
     let refused = answers.replies.iter().any(|reply| matches!(reply, Reply::Refused(_)));
     assert!(!refused, "{:?}", answers.replies);
@@ -82,7 +82,7 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     let namespace = || "shop".to_owned();
     let set = |topic: &str, settings| {
         let (topic, settings) = (topic.to_owned(), Some(settings));
-        Kind::SetTopic(SetTopic { namespace: namespace(), topic, version: 1, settings })
+        CommandKind::SetTopic(SetTopic { namespace: namespace(), topic, version: 1, settings })
     };
     let topics =
         vec![set("mail", settings(0, false)), set("slow", settings(500, false)), set("held", settings(0, true))];
@@ -109,14 +109,15 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     new.push(Schedule { local_time: local, labels, retry, ..schedule("waits", "mail", later) });
     new.push(Schedule { priority: 0, shard_key: "customer-9".into(), ..schedule("high", "mail", later + 1) });
     new.push(Schedule { priority: 2, skip_when_later_ms: 60_000, ..schedule("low", "mail", later + 2) });
-    let replies = propose(node, partition, time, new.iter().cloned().map(Kind::Schedule).collect()).await.replies;
+    let replies =
+        propose(node, partition, time, new.iter().cloned().map(CommandKind::Schedule).collect()).await.replies;
     let position = |id: &str| match &replies[new.iter().position(|one| one.id == id).expect("scheduled")] {
         Reply::Scheduled { receipt, .. } => Position { due: receipt.due, generation: receipt.generation },
         other => panic!("{other:?}"),
     };
 
     let time = time + 1_000;
-    let token = Some(Token { epoch: 1, term: 1, counter: 7 });
+    let token = Some(FencingToken { epoch: 1, term: 1, counter: 7 });
     let report = |id: &str| {
         Some(DeliveryRef {
             namespace: namespace(),
@@ -133,11 +134,15 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
     let lane = LaneId::new(TopicId(0), Class::Normal);
     let floor = position("done");
     let slow = position("slow-1");
-    let fail = |id: &str| Kind::Fail(Fail { delivery: report(id), error: "never".into() });
+    let fail = |id: &str| CommandKind::Fail(Fail { delivery: report(id), error: "never".into() });
     let commands = vec![
-        Kind::CompleteRun(run_codec::encode(lane, 1, 1, run.iter())),
-        Kind::Complete(Complete { delivery: report("done"), business_command: Bytes::new(), output: Bytes::new() }),
-        Kind::Retry(Retry {
+        CommandKind::CompleteRun(run_codec::encode(lane, 1, 1, run.iter())),
+        CommandKind::Complete(Complete {
+            delivery: report("done"),
+            business_command: Bytes::new(),
+            output: Bytes::new(),
+        }),
+        CommandKind::Retry(Retry {
             delivery: report("retried"),
             error: "busy".into(),
             retry_after_ms: 70_000,
@@ -146,28 +151,28 @@ async fn run_workload(node: &Node<PartitionMachine>, partition: u32) {
         fail("given-up"),
         fail("brought-back"),
         fail("dropped"),
-        Kind::Cancel(Cancel {
+        CommandKind::Cancel(Cancel {
             namespace: namespace(),
             id: "cancelled".into(),
             request_id: request(time, 1),
             ..Cancel::default()
         }),
-        Kind::Reschedule(Reschedule {
+        CommandKind::Reschedule(Reschedule {
             namespace: namespace(),
             id: "moved".into(),
             request_id: request(time, 2),
             when: Some(When::After(3_600_000)),
             ..Reschedule::default()
         }),
-        Kind::RunNow(RunNow { namespace: namespace(), id: "hurried".into(), ..RunNow::default() }),
-        Kind::Requeue(Requeue { namespace: namespace(), id: "brought-back".into(), ..Requeue::default() }),
-        Kind::Drop(Drop { namespace: namespace(), id: "dropped".into(), ..Drop::default() }),
-        Kind::Release(Release {
+        CommandKind::RunNow(RunNow { namespace: namespace(), id: "hurried".into(), ..RunNow::default() }),
+        CommandKind::Requeue(Requeue { namespace: namespace(), id: "brought-back".into(), ..Requeue::default() }),
+        CommandKind::Drop(Drop { namespace: namespace(), id: "dropped".into(), ..Drop::default() }),
+        CommandKind::Release(Release {
             lane: LaneId::new(TopicId(1), Class::Normal).number(),
             due: slow.due.as_millis(),
             generation: slow.generation.number(),
         }),
-        Kind::RaiseFloor(RaiseFloor {
+        CommandKind::RaiseFloor(RaiseFloor {
             lane: lane.number(),
             due: floor.due.as_millis(),
             generation: floor.generation.number(),
@@ -182,7 +187,7 @@ async fn fill(node: &Node<PartitionMachine>, partition: u32) {
         let time = BEGIN + 3_000 + number;
         let payload = Bytes::from(vec![0; 12 << 10]);
         let filler = Schedule { payload, ..schedule(&format!("filler-{number}"), "mail", BEGIN + 90_000_000 + number) };
-        propose(node, partition, time, vec![Kind::Schedule(filler)]).await;
+        propose(node, partition, time, vec![CommandKind::Schedule(filler)]).await;
     }
 }
 
@@ -210,7 +215,7 @@ async fn triggers(node: &Node<PartitionMachine>) -> String {
         let query = ListQuery { namespace: "shop".into(), ..ListQuery::default() };
         let mut after = None;
         loop {
-            let page = read::list(&RaftRows(&store), &query, after).expect("rows can be read");
+            let page = read::list(&StoreReadAdapter(&store), &query, after).expect("rows can be read");
             page.items.iter().for_each(|view| line(&mut text, partition, view));
             after = page.next;
             if after.is_none() {
@@ -222,7 +227,17 @@ async fn triggers(node: &Node<PartitionMachine>) -> String {
 }
 
 fn line(text: &mut String, partition: u32, view: &TriggerView) {
-    let TriggerView { topic, id, class, state, due, generation, failed_attempts: attempt, receipt, .. } = view;
+    let TriggerView {
+        topic,
+        id,
+        first_attempt_class: class,
+        state,
+        due,
+        generation,
+        failed_attempts: attempt,
+        receipt,
+        ..
+    } = view;
     let content = view.content.clone().unwrap_or_default();
     let labels: Vec<String> = content.labels.iter().map(|label| format!("{}={}", label.key, label.value)).collect();
     let payload = match std::str::from_utf8(&content.payload) {
@@ -259,7 +274,7 @@ async fn keep(directory: &Path, listed: &Path) {
     }
     for partition in 0..PARTITIONS {
         // Add a trigger that exists only in the log.
-        let newest = Kind::Schedule(schedule("newest", "mail", BEGIN + 5_000));
+        let newest = CommandKind::Schedule(schedule("newest", "mail", BEGIN + 5_000));
         propose(&node, partition, BEGIN + 4_000, vec![newest]).await;
     }
     close(node).await;
@@ -288,15 +303,24 @@ async fn a_directory_of_format_1_is_read_and_written() {
     assert_eq!(triggers(&node).await, fs::read_to_string(listed).expect("kept"));
     for partition in 0..PARTITIONS {
         // 400 days later, waiting triggers have fired, the retry is due, and ended triggers are past their retention.
-        let answers =
-            propose(&node, partition, BEGIN + 400 * 86_400_000, vec![Kind::Schedule(schedule("new", "mail", 0))]);
+        let answers = propose(
+            &node,
+            partition,
+            BEGIN + 400 * 86_400_000,
+            vec![CommandKind::Schedule(schedule("new", "mail", 0))],
+        );
         assert_eq!(answers.await.replies.len(), 1);
         let store = node.group(partition).expect("there").store().expect("there");
-        let state = |id: &str| read::get(&RaftRows(&store), "shop", id).expect("readable").map(|view| view.state);
+        let state = |id: &str| {
+            read::get_trigger(&StoreReadAdapter(&store), "shop", id).expect("readable").map(|view| view.state)
+        };
         for id in ["waits", "high", "low", "moved", "fired", "newest", "new"] {
-            assert_eq!(state(id), Some(Outcome::Fired), "{id}");
+            assert_eq!(state(id), Some(TriggerStatus::Fired), "{id}");
         }
-        assert_eq!((state("retried"), state("given-up")), (Some(Outcome::Retrying), Some(Outcome::DeadLettered)));
+        assert_eq!(
+            (state("retried"), state("given-up")),
+            (Some(TriggerStatus::Retrying), Some(TriggerStatus::DeadLettered))
+        );
         assert_eq!((state("done"), state("cancelled"), state("run-1")), (None, None, None));
     }
     close(node).await;

@@ -9,7 +9,7 @@ use node::time::clock::Clock;
 use proto::admin::v1 as admin;
 use proto::v1;
 use raft::ReadRows;
-use scheduler::command::{Kind, SetTopic};
+use scheduler::command::{CommandKind, SetTopic};
 use scheduler::read::{self, ListQuery};
 use tonic::Code;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -43,10 +43,10 @@ async fn pause(partition: &Partition, paused: bool) {
     let command = SetTopic {
         namespace: NAMESPACE.into(),
         topic: TOPIC.into(),
-        version: topic.version + 1,
+        version: topic.settings_version + 1,
         settings: Some(settings),
     };
-    let awaited = partition.proposer().propose_internal(Kind::SetTopic(command)).expect("it leads");
+    let awaited = partition.proposer().propose_internal(CommandKind::SetTopic(command)).expect("it leads");
     within(awaited.wait()).await.expect("applied");
 }
 
@@ -166,7 +166,7 @@ async fn an_idle_node_writes_canaries_and_nothing_else_and_does_not_grow() {
 /// deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
-    let clock = Clock::virtual_now();
+    let clock = Clock::virtual_starting_now();
     let one = One::open(tempfile::tempdir().expect("a directory"), clock.clone(), |_| {}).await;
     let advance = async |seconds: i64| {
         advance_clock(&one.channel, seconds).await;
@@ -175,7 +175,7 @@ async fn canaries_follow_a_virtual_clock_and_leave_nothing_behind() {
             // Wait until a canary that is due now has completed, so that none is in flight.
             let query = ListQuery {
                 namespace: NAMESPACE.into(),
-                states: vec![scheduler::reply::Outcome::Completed],
+                states: vec![scheduler::reply::TriggerStatus::Completed],
                 due_from: Some(now),
                 ..ListQuery::default()
             };
@@ -271,7 +271,7 @@ async fn canaries_are_hidden_unless_requested() {
         (!topics(waiting).is_empty()).then_some(())
     })
     .await;
-    assert_eq!(one.partitions().iter().map(|it| replica(it).published_state().pending_trigger_count()).sum::<u64>(), 1);
+    assert_eq!(one.partitions().iter().map(|it| replica(it).published_state().future_trigger_count()).sum::<u64>(), 1);
 
     let status = one.admin().status(admin::StatusRequest {}).await.expect("answered").into_inner();
     assert!(status.executors.iter().all(|executor| executor.executor == "worker"), "{:?}", status.executors);

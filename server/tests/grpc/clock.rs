@@ -13,7 +13,7 @@ const START_MS: u64 = 1_800_000_000_000;
 const HOUR: i64 = 3_600;
 
 async fn start() -> One {
-    let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(START_MS));
     One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partition_count = 1).await
 }
 
@@ -143,7 +143,7 @@ async fn time_waits_for_the_next_poll_of_a_worker() {
 
 /// Fires 12 triggers in two partitions, and then limits their topic to two deliveries per second.
 async fn backlog_with_a_rate() -> One {
-    let clock = Clock::virtual_at(Timestamp::from_millis(START_MS));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(START_MS));
     let one = One::open(tempfile::tempdir().expect("a directory"), clock, |_| {}).await;
     for number in 0..12 {
         within(one.scheduler().schedule(after(&format!("x-{number}"), "t", Duration::ZERO))).await.expect("scheduled");

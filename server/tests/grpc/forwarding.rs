@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::join_all;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward::{BytesCodec, CallStream, ForwardedCall, ForwardedReply};
 use node::error::Error;
 use node::ports::FORWARD_PATH;
@@ -83,11 +83,14 @@ impl RawStream {
 }
 
 fn item<R: Request>(id: u64, request: &R) -> ForwardedCall {
-    ForwardedCall { id, ..Call::with_timeout(PATIENCE).to_forwarded_call(R::CALL.path, request.encode_to_vec().into()) }
+    ForwardedCall {
+        id,
+        ..CallContext::with_timeout(PATIENCE).to_forwarded_call(R::CALL.path, request.encode_to_vec().into())
+    }
 }
 
-async fn send<R: Request>(stream: &CallStream, call: Call, request: &R) -> Option<Result<R::Response, Error>> {
-    let result = stream.call(call.to_forwarded_call(R::CALL.path, request.encode_to_vec().into())).await?;
+async fn send<R: Request>(stream: &CallStream, call: CallContext, request: &R) -> Option<Result<R::Response, Error>> {
+    let result = stream.try_call(call.to_forwarded_call(R::CALL.path, request.encode_to_vec().into())).await?;
     Some(result.map(|response| R::Response::decode(response).expect("a response")))
 }
 
@@ -98,11 +101,11 @@ fn get(id: &str) -> v1::GetRequest {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_call_keeps_its_context_and_its_error_and_may_be_large() {
     let leader = Leader::start("limits.connection_age_max=0ms").await;
-    let (stream, call) = (leader.stream().await, Call::with_timeout(PATIENCE));
+    let (stream, call) = (leader.stream().await, CallContext::with_timeout(PATIENCE));
     let found = async |id: &str| send(&stream, call, &get(id)).await.expect("started").expect("found").trigger.unwrap();
 
     let headers = http::HeaderMap::from_iter([("traceparent".parse().unwrap(), http::HeaderValue::from_static(TRACE))]);
-    let traced: Call = call.with_trace(TraceParent::from_headers(&headers));
+    let traced: CallContext = call.with_trace(TraceParent::from_headers(&headers));
     send(&stream, traced, &after("a", "t", HOUR)).await.expect("started").expect("scheduled");
     assert_eq!(found("a").await.traceparent, TRACE);
 
@@ -152,7 +155,7 @@ async fn only_a_current_node_secret_may_forward_and_a_rotation_fails_no_call() {
     leader.set_secrets(&[&new]);
     assert!(raw.finish(&[item(1, &get("a"))]).await.is_empty());
 
-    let (request, call) = (after("a", "t", HOUR), Call::with_timeout(PATIENCE));
+    let (request, call) = (after("a", "t", HOUR), CallContext::with_timeout(PATIENCE));
     assert!(!leader.node().forward_to(&leader.endpoint, &request, call).await.expect("scheduled").replayed);
     assert!(!Arc::ptr_eq(&stream, &leader.stream().await));
     leader.cluster.shutdown().await;
@@ -167,14 +170,15 @@ async fn a_closing_connection_answers_or_hands_back_each_call() {
         let mut ids = (0_u32..).map(|number| format!("{caller}-{number}"));
         loop {
             let id: String = ids.next().expect("an id");
-            match send(&stream, Call::with_timeout(PATIENCE), &after(&id, "t", HOUR)).await {
+            match send(&stream, CallContext::with_timeout(PATIENCE), &after(&id, "t", HOUR)).await {
                 Some(result) => drop(result.expect("scheduled")),
                 None => return id,
             }
         }
     };
     for id in within(join_all((0..8).map(&until_handed_back))).await {
-        let found = until(async || send(&*leader.stream().await, Call::with_timeout(PATIENCE), &get(&id)).await).await;
+        let found =
+            until(async || send(&*leader.stream().await, CallContext::with_timeout(PATIENCE), &get(&id)).await).await;
         assert!(Reason::NotFound.matches(&found.expect_err("never started")));
     }
     leader.cluster.shutdown().await;

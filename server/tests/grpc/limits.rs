@@ -174,7 +174,7 @@ async fn a_restore_into_more_partitions_keeps_the_concurrency_limit() {
         (config.log_segment_bytes, config.proposer.entry_bytes_max) = (1 << 20, 128 << 10);
     };
     let open = async |dir: tempfile::TempDir, now: Timestamp, name: &str, partitions: u32| {
-        let one = One::single(dir, Clock::virtual_at(now), |config| configure(config, name, partitions)).await;
+        let one = One::single(dir, Clock::virtual_starting_at(now), |config| configure(config, name, partitions)).await;
         // The grace period of the leaders ends.
         advance_clock(&one.channel, 1).await;
         one

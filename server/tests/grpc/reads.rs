@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::time::clock::Clock;
 use node::{Node, deadline};
@@ -76,7 +76,7 @@ async fn a_slow_watcher_misses_nothing_and_a_page_reads_a_bounded_number_of_rows
     let (mut sizes, mut cursor) = (Vec::new(), None);
     while sizes.is_empty() || cursor.is_some() {
         let read = async { partition.read_local(|rows| read::list(rows, &query, cursor)) };
-        let page = deadline::with_time_limit(Duration::ZERO, read).await.unwrap();
+        let page = deadline::with_page_deadline(Duration::ZERO, read).await.unwrap();
         sizes.push(page.items.len());
         cursor = page.next;
     }
@@ -128,7 +128,7 @@ impl AnyNodeHandler<v1::ForecastRequest> for Endless {
         &self,
         _: &str,
         _: v1::ForecastRequest,
-        _: Call,
+        _: CallContext,
     ) -> Result<v1::ForecastResponse, Error> {
         let begun = Instant::now();
         let read = self.0.settings_replica()?.read_local(|rows| {
@@ -164,7 +164,7 @@ async fn a_read_ends_with_its_caller_and_a_list_without_time_returns_short_pages
     let served = Endless(node.clone(), sender).calls().remove(0);
     tokio::select! {
         biased;
-        answer = served.answer(Default::default(), Call::with_timeout(HOUR)) => panic!("the caller was blocked: {answer:?}"),
+        answer = served.answer_without_caller_check(Default::default(), CallContext::with_timeout(HOUR)) => panic!("the caller was blocked: {answer:?}"),
         event = events.recv() => assert_eq!(event, Some("begun")),
     }
     assert_eq!(within(events.recv()).await, Some("interrupted"));
@@ -172,8 +172,8 @@ async fn a_read_ends_with_its_caller_and_a_list_without_time_returns_short_pages
     pagination::register_list::<Numbers>(node);
     let (mut pages, mut token) = (Vec::new(), String::new());
     while pages.is_empty() || !token.is_empty() {
-        let page = pagination::list(node, Numbers {}, None, Call::with_timeout(HOUR), 10, &token);
-        let (numbers, next) = deadline::with_time_limit(Duration::ZERO, page).await.unwrap();
+        let page = pagination::list(node, Numbers {}, None, CallContext::with_timeout(HOUR), 10, &token);
+        let (numbers, next) = deadline::with_page_deadline(Duration::ZERO, page).await.unwrap();
         pages.push(numbers);
         token = next;
     }

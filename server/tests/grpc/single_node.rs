@@ -248,11 +248,11 @@ async fn a_trigger_scheduled_at_the_start_of_a_term_is_delivered() {
 async fn a_single_node_continues_in_a_new_term() {
     let one = One::start().await;
     for partition in one.partitions() {
-        let mut leadership = partition.raft_group().leadership();
+        let mut leadership = partition.raft_group().watch_leadership();
         let term = leadership.borrow().term;
-        partition.raft_group().end_term(term).await.expect("it serves");
+        partition.raft_group().end_term_by_restart(term).await.expect("it serves");
         within(leadership.wait_for(|now| now.we_lead && now.term > term)).await.expect("it serves");
-        partition.raft_group().end_term(term).await.expect("not asked of this term");
+        partition.raft_group().end_term_by_restart(term).await.expect("not asked of this term");
         assert!(leadership.borrow_and_update().we_lead);
     }
     let mut streams = one.work("worker-1", "again").await;

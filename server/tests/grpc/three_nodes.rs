@@ -92,7 +92,7 @@ async fn the_wait_for_a_leader_that_never_responds_ends_when_another_one_leads()
     let three = Three::with_replicas(3, false).await;
     let leader = three.leader(0).await;
     let node = three.cluster.servers()[(leader + 1) % 3].node();
-    let waiting = node.fitness().await_leader_response::<()>(&node.partitions()[0], std::future::pending());
+    let waiting = node.fitness().await_unless_leader_lost::<()>(&node.partitions()[0], std::future::pending());
     let request = admin::TransferLeaderRequest { partition: 0, to: node.raft().id() };
     let transfer = retried(async || three.admin(leader).transfer_leader(request).await);
     let (result, _) = tokio::join!(within(waiting), transfer);

@@ -7,7 +7,8 @@ use super::support::{Http, One, within};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_setting_hides_the_commerce_screens() {
     for is_shown in [true, false] {
-        let one = One::start_with(|config| (config.console_enabled, config.console_commerce) = (true, is_shown)).await;
+        let one =
+            One::start_with(|config| (config.console_enabled, config.console_shows_commerce) = (true, is_shown)).await;
         let http = Http::of(&one).await;
         let open = async |method, screen: &str| {
             let request = http.request(method, &format!("/console/{screen}?lang=en"));

@@ -226,7 +226,7 @@ async fn complete_omits_receipts_on_request() {
 /// Fails if "retry now" or a limit needs the clock to move, or if the hints of a report do not reach the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_after_only_lengthens_the_backoff_and_retry_now_works_on_a_standing_clock() {
-    let clock = Clock::virtual_at(Timestamp::from_millis(1_924_992_000_000));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(1_924_992_000_000));
     let one = One::open(tempfile::tempdir().expect("a directory"), clock, |config| config.partition_count = 1).await;
     let http = Http::of(&one).await;
     let limits = json!({"limits": {"maxConcurrency": 1}});

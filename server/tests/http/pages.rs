@@ -240,7 +240,7 @@ async fn requests_of_one_client_are_rate_limited() {
         let networks = trusted.into_iter().filter_map(node::config::networks::parse).collect();
         let one = One::start_with(|config| {
             config.canary_interval = None;
-            config.gift_page_rate = NonZeroU32::new(1);
+            config.gift_page_requests_per_second = NonZeroU32::new(1);
             config.trusted_proxies = networks;
         })
         .await;

@@ -96,7 +96,7 @@ async fn a_deadline_is_enforced() {
     let one = One::start_with(|config| {
         config.canary_interval = None;
         // No write becomes durable within the short timeout.
-        config.sync_delay = Duration::from_millis(200);
+        config.simulated_sync_delay = Duration::from_millis(200);
     })
     .await;
     let http = Http::of(&one).await;

@@ -124,7 +124,7 @@ async fn a_watch_resumes_at_its_cursor() {
 async fn an_idle_stream_has_heartbeats_and_reports_why_it_ends() {
     let one = One::start_with(|config| {
         config.canary_interval = None;
-        config.event_heartbeat = Duration::from_millis(5);
+        config.sse_heartbeat_interval = Duration::from_millis(5);
     })
     .await;
     let http = Http::of(&one).await;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::quota::PendingCountQuery;
 use node::config::Config;
 use node::time::clock::Clock;
@@ -41,7 +41,7 @@ async fn pending(one: &One) -> u64 {
 async fn until_counted(one: &One, expected: u64) {
     let query = PendingCountQuery { namespace: "default".into() };
     for node in [one.host(0).node(), one.host(1).node()] {
-        let counts = async || node.query_all_partitions(&query, Call::with_timeout(HOUR)).await.ok();
+        let counts = async || node.query_all_partitions(&query, CallContext::with_timeout(HOUR)).await.ok();
         until(async || (counts().await?.into_iter().sum::<u64>() == expected).then_some(())).await;
     }
 }
@@ -170,7 +170,10 @@ async fn all_leaders_share_one_rate() {
         schedule(format!("{{tag}}-{number}")).await.unwrap();
     }
     // Five triggers in four seconds round up to 2 per second. Fewer would round to 1.
-    until(async || nodes().all(|node| node.cluster().quotas.schedules_per_second("default") == 2).then_some(())).await;
+    until(async || {
+        nodes().all(|node| node.cluster().quotas.measured_schedules_per_second("default") == 2).then_some(())
+    })
+    .await;
     for number in 0..12 {
         let refused = schedule(format!("anywhere-{number}")).await;
         let retry = refused.as_ref().unwrap_err().get_details_retry_info().unwrap().retry_delay;

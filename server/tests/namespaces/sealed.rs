@@ -61,7 +61,8 @@ impl Site {
 
     /// Returns a trigger's payload as it is stored in its row.
     pub(super) fn stored(&self, id: &str) -> Bytes {
-        let view = replica(&self.one.server.node().partitions()[0]).read_local(|rows| read::get(rows, "default", id));
+        let view =
+            replica(&self.one.server.node().partitions()[0]).read_local(|rows| read::get_trigger(rows, "default", id));
         view.unwrap().expect(id).content.unwrap().payload
     }
 }
@@ -96,7 +97,7 @@ async fn encryption_is_transparent_to_callers_and_executors() {
         .read_local(|rows| read::original_fingerprint_and_reply(rows, "default", "batch"));
     assert_ne!(
         first.unwrap().unwrap().0,
-        scheduling::convert::EncodedRequest::of(&sent).fingerprint(),
+        scheduling::convert::CanonicalScheduleBytes::of(&sent).fingerprint(),
         "it would confirm a guess"
     );
     for sealed in [true, false] {
@@ -233,10 +234,10 @@ fn encrypted_payloads_stay_readable_in_their_namespace() {
     let keyring = Keyring::from_directory(Some(keys.path())).unwrap();
     let key = keyring.key("shop").unwrap();
     let mut golden = golden::Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/sealed"));
-    let kept = Bytes::from(golden.bytes("payload", &key.encrypt("order-1", PHONE.as_bytes())));
-    golden.bytes("key-hash", key.hash());
-    golden.bytes("fingerprint", &key.keyed_fingerprint(7).to_be_bytes());
-    golden.done();
+    let kept = Bytes::from(golden.assert_matches_and_read("payload", &key.encrypt("order-1", PHONE.as_bytes())));
+    golden.assert_matches_and_read("key-hash", key.hash());
+    golden.assert_matches_and_read("fingerprint", &key.keyed_fingerprint(7).to_be_bytes());
+    golden.assert_all_files_used();
     assert_eq!(plaintext_len(&kept), PHONE.len());
     assert_eq!(keyring.decrypt_if_encrypted("shop", kept.clone()), Ok(PHONE.into()));
     assert!(keyring.decrypt_if_encrypted("mall", kept).is_err());

@@ -57,12 +57,16 @@ async fn plan(key: &Path, settings: &[&str]) -> Vec<Planned> {
             "wallet.enabled=true",
         ];
         for setting in own.iter().map(String::as_str).chain(common).chain(settings.iter().copied()) {
-            values.read_flag(setting).expect("an option");
+            values.set_from_flag(setting).expect("an option");
         }
         let config = Config::from_options(&values).expect("valid");
         let listeners = Listeners::bind(&config).await.expect("free ports");
         let bound = listeners.addresses().expect("bound");
-        members.push(raft::Member { node, endpoint: bound.client.to_string(), peer_endpoint: bound.peers.to_string() });
+        members.push(raft::Member {
+            node,
+            client_endpoint: bound.client.to_string(),
+            peer_endpoint: bound.peers.to_string(),
+        });
         nodes.push(Planned { config, listeners, dir });
     }
     nodes.iter_mut().for_each(|planned| planned.config.initial_members.clone_from(&members));
@@ -80,7 +84,7 @@ struct Placed {
 impl Placed {
     /// Starts a cluster with one replica of each partition, in which one node has only partition 0.
     async fn new(key: &Path) -> Placed {
-        let clock = Clock::virtual_at(Timestamp::from_millis(NOON_BEFORE));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(NOON_BEFORE));
         let placed = Placed::start(plan(key, &["cluster.replicas=1"]).await, &clock).await;
         assert_eq!(replicas(placed.node()), [0]);
         placed.work().await;

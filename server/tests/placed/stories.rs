@@ -183,8 +183,9 @@ async fn until_shown(watch: &mut Streaming<gift::WatchGiftResponse>, state: Gift
 
 /// Waits until the leader has a watcher of a record. Without one, a stream would see changes only when it polls.
 async fn until_leader_is_watched(placed: &Placed, partition: usize, record: &str) {
-    let waiting =
-        placed.leader(partition).await.server.node().partitions()[partition].record_watchers().watch("default", record);
+    let waiting = placed.leader(partition).await.server.node().partitions()[partition]
+        .business_record_watchers()
+        .watch("default", record);
     until(async || (waiting.other_watcher_count() > 0).then_some(())).await;
 }
 

@@ -128,7 +128,7 @@ impl Recorder for Descriptions {
 async fn described(one: &One) -> Described {
     let descriptions = Descriptions::default();
     metrics::with_local_recorder(&descriptions, node::metrics::describe);
-    let scraped = server::scrape::render_metrics(one.server.node()).await;
+    let scraped = server::scrape::render_scrape_time_metrics(one.server.node()).await;
     let headers = |prefix| scraped.lines().filter_map(move |line| line.strip_prefix(prefix)?.split_once(' '));
     for ((name, help), (_, kind)) in headers("# HELP ").zip(headers("# TYPE ")) {
         descriptions.add(name, kind, help);

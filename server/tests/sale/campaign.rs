@@ -69,7 +69,7 @@ async fn concurrent_requests_at_three_nodes_take_effect_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_vouchers_expire_together_silently() {
     const NOW: u64 = 1_800_000_000_000;
-    let one = start(Clock::virtual_at(moment(NOW))).await;
+    let one = start(Clock::virtual_starting_at(moment(NOW))).await;
     let (http, client) = (Http::of(&one).await, client(&one).await);
     let mut sale = open(1_000);
     sale["closesAt"] = "2027-01-16T00:00:00Z".into();
@@ -86,7 +86,7 @@ async fn a_thousand_vouchers_expire_together_silently() {
     let pending = |one: &One| {
         one.partitions()
             .iter()
-            .map(|partition| replica(partition).published_state().pending_trigger_count())
+            .map(|partition| replica(partition).published_state().future_trigger_count())
             .sum::<u64>()
     };
     let indexes = |one: &One| -> Vec<u64> {
@@ -97,7 +97,7 @@ async fn a_thousand_vouchers_expire_together_silently() {
     // 2027-01-16T00:00:00Z.
     let end = 1_800_057_600_000;
     for (now, state) in [(end - 1, v1::VoucherState::Issued), (end, v1::VoucherState::Expired)] {
-        one.server.node().clock().advance_to(moment(now));
+        one.server.node().clock().advance_if_virtual(moment(now));
         for number in [0, 500, 999] {
             let request = v1::GetVoucherRequest { code: code(number), ..Default::default() };
             let found = client.send(request).await.expect("found");

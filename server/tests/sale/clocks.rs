@@ -73,7 +73,7 @@ async fn a_fast_clock_ends_nothing() {
     post("show/orders", json!({ "id": "order-1", "itemId": "a", "userId": "kim", "seats": ["1"] })).await;
     post("free/orders", json!({ "id": "order-2", "itemId": "a", "userId": "lee" })).await;
 
-    assert!(clock.catch_up(BEHIND));
+    assert!(clock.try_reduce_lag(BEHIND));
     let place = format!("sales/show/line?token={}", token.as_str().expect("a token"));
     for (path, pointer, expected) in [
         // A list first lets the replica catch up.

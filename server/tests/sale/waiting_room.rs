@@ -73,7 +73,7 @@ async fn start_nodes(dir: &Path, shop_url: &str) -> Vec<Server> {
             ..Config::for_tests(dir.join(format!("node-{node}")))
         });
     }
-    let clock = Clock::virtual_now();
+    let clock = Clock::virtual_starting_now();
     let nodes = bind_members(configs).await.into_iter();
     let starting = nodes.map(|(config, listeners)| Server::start(config, listeners, clock.clone()));
     let servers = within(try_join_all(starting)).await.expect("starts");

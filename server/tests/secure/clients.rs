@@ -72,7 +72,7 @@ async fn the_public_certificate_is_chosen_by_name_and_renewed_without_a_restart(
     let builder = files.operator(&[("ca", Some(&ca))]).endpoints([format!("localhost:{}", port.port())]);
     let client = builder.attempts_max(1).connect().await.unwrap();
     // A leader hint is an IP address, which the public certificate does not cover.
-    client.cluster_status_of(&nodes.members[0].endpoint).await.unwrap();
+    client.cluster_status_of(&nodes.members[0].client_endpoint).await.unwrap();
 
     let old = pem(&files.path("public.pem"));
     files.install("public", &CertificateAndKey { private_key: files.public_pair().private_key, ..files.public_pair() });

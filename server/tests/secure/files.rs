@@ -52,10 +52,10 @@ fn a_node_rejects_invalid_or_accidentally_open_settings() {
         (&[exposed, auto, no_keys, ("cluster.join", "true")], &[]),
     ];
     for (settings, said) in cases {
-        match files
-            .config(1, settings)
-            .and_then(|config| preflight::check_files(&config).and(preflight::check_bootstrap(&config)))
-        {
+        match files.config(1, settings).and_then(|config| {
+            preflight::check_key_and_certificate_files(&config)
+                .and(preflight::reject_accidentally_open_bootstrap(&config))
+        }) {
             Err(error) if !said.is_empty() => assert_mentions(error, said),
             outcome => assert!(outcome.is_ok() && said.is_empty(), "{settings:?}: {outcome:?}"),
         }
@@ -75,8 +75,9 @@ async fn every_node_reports_files_that_differ_for_a_minute() {
     let all = |of: fn(&node::Node) -> Vec<String>, part: &str| -> Vec<String> {
         nodes.servers.iter().flat_map(|server| of(server.node())).filter(|text| text.contains(part)).collect()
     };
-    let advance =
-        |seconds: u64| nodes.clock.advance_to(nodes.clock.wall_time().after(Delay::from_millis(seconds * 1_000)));
+    let advance = |seconds: u64| {
+        nodes.clock.advance_if_virtual(nodes.clock.wall_time().after(Delay::from_millis(seconds * 1_000)))
+    };
     // Nine warnings mean that each node has the reports of all three.
     until(async || (all(warnings, "other users can read tls.private_key_file").len() == 9).then_some(())).await;
     advance(59);

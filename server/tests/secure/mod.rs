@@ -14,7 +14,7 @@ use node::config::{Config, OptionValues, ValueOrigin};
 use node::time::clock::Clock;
 use parking_lot::Mutex;
 use server::start::{Listeners, Server};
-use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR, SecretsFolder, TLS_FILES};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR_KEY_ID, SecretsFolder, TLS_OPTIONS_AND_FILES};
 use tls::{Authority, CertificateAndKey, Connector, Pem};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -37,8 +37,8 @@ impl Files {
         for node in 1..=3 {
             folder.write_node_certificate(node, &["127.0.0.1".into()], false).unwrap();
         }
-        folder.distribute_gift_key(&[1, 2, 3]).unwrap();
-        folder.distribute_api_keys(&[1, 2, 3], &["https://127.0.0.1:1".into()]).unwrap();
+        folder.ensure_nodes_have_gift_key(&[1, 2, 3]).unwrap();
+        folder.ensure_nodes_have_api_keys(&[1, 2, 3], &["https://127.0.0.1:1".into()]).unwrap();
         let authority = Authority::from_private_key(&pem(&dir.path().join("ca.key")), now).unwrap();
         let mut files = Files { folder, authority, public: Authority::generate(now).unwrap(), dir };
         files.install("public", &files.public_pair());
@@ -79,7 +79,7 @@ impl Files {
         ];
         let origin = ValueOrigin::File(self.folder.node_dir(node).join("bosingakd.toml").display().to_string());
         let mut values = OptionValues::defaults();
-        for (key, value) in usual.iter().chain(&TLS_FILES).chain(settings) {
+        for (key, value) in usual.iter().chain(&TLS_OPTIONS_AND_FILES).chain(settings) {
             values.set(key, (*value).into(), origin.clone());
         }
         Config::from_options(&values)
@@ -96,7 +96,7 @@ impl Files {
     /// Returns a client builder that uses the operator's access file, with some fields replaced or removed.
     fn operator(&self, changes: &[(&str, Option<&str>)]) -> Builder {
         let mut file: toml::Table =
-            std::fs::read_to_string(self.folder.access_file_path(OPERATOR)).unwrap().parse().unwrap();
+            std::fs::read_to_string(self.folder.access_file_path(OPERATOR_KEY_ID)).unwrap().parse().unwrap();
         for (field, value) in changes {
             match value {
                 Some(value) => file.insert((*field).into(), (*value).into()),
@@ -120,7 +120,7 @@ struct Nodes {
 
 impl Nodes {
     async fn start(files: &Files, count: u64, settings: &[(&str, &str)]) -> Nodes {
-        let (traffic, clock) = (Recording::default(), Clock::virtual_now());
+        let (traffic, clock) = (Recording::default(), Clock::virtual_starting_now());
         let (mut members, mut bound) = (Vec::new(), Vec::new());
         for node in 1..=count {
             let mut config = files.config(node, settings).unwrap();
@@ -129,7 +129,7 @@ impl Nodes {
             let (endpoint, peer_endpoint) =
                 (proxy(addresses.client, traffic.clone()).await, proxy(addresses.peers, traffic.clone()).await);
             (config.advertise_client, config.advertise_peers) = (Some(endpoint.clone()), Some(peer_endpoint.clone()));
-            members.push(raft::Member { node, endpoint, peer_endpoint });
+            members.push(raft::Member { node, client_endpoint: endpoint, peer_endpoint });
             bound.push((config, listeners));
         }
         let starting = bound.into_iter().map(|(config, listeners)| {

@@ -67,7 +67,7 @@ async fn a_peer_is_the_node_that_its_certificate_names() {
     let nodes = Nodes::start(&files, 1, &[]).await;
     let (port, raft) = (nodes.servers[0].addresses().peers, nodes.servers[0].node().raft());
     let state = || {
-        let terms: Vec<_> = raft.status().iter().map(|group| group.leadership.term).collect();
+        let terms: Vec<_> = raft.group_statuses().iter().map(|group| group.leadership.term).collect();
         (std::fs::read(files.path("data-1/HEARD")).unwrap(), raft.members(), terms)
     };
     let before = state();

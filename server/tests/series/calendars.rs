@@ -23,7 +23,7 @@ fn rule(mut fields: Value) -> Value {
 /// Returns the due time of the stored next date, which is that of the timer.
 fn stored_next(node: &node::Node, id: &str) -> Option<u64> {
     let found =
-        node.partition_of("default", id).local_replica()?.point_read_local(|rows| series::get(rows, "default", id));
+        node.partition_of("default", id).local_replica()?.small_read_local(|rows| series::get(rows, "default", id));
     Some(found.ok()??.next_date?.at)
 }
 
@@ -124,7 +124,7 @@ async fn timers_of_all_partitions_follow_a_calendar_after_a_restart() {
         let series = v1::Series { id: id.clone(), calendars, day_off, ..job("0 9 25 * *", "Asia/Seoul") };
         client.send(put(series)).await.expect("put");
     }
-    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
     let one = One::open(one.stop().await, clock, |config| config.canary_interval = None).await;
     let client = crate::sale::client(&one).await;
     let add = vec![CalendarDay { date: "2027-02-25".into(), ..Default::default() }];

@@ -16,7 +16,7 @@ pub const SERIES: &str = "/v1/namespaces/default/series";
 
 /// Starts a node whose clock stands at noon on 13 February 2027 in Seoul.
 pub async fn start() -> (One, Client, Http) {
-    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(ms("2027-02-13T03:00Z")));
     let dir = tempfile::tempdir().expect("a directory");
     let one = One::open(dir, clock, |config| config.canary_interval = None).await;
     let (client, http) = (client(&one).await, Http::of(&one).await);
@@ -50,7 +50,7 @@ async fn a_series_runs_every_second_and_continues_after_a_restart() {
 
     let dir = one.stop().await;
     crate::support::assert_verified(&dir).await;
-    let clock = Clock::virtual_at(Timestamp::from_millis(ms("2027-02-13T03:01:05Z")));
+    let clock = Clock::virtual_starting_at(Timestamp::from_millis(ms("2027-02-13T03:01:05Z")));
     let one = One::open(dir, clock, |config| config.canary_interval = None).await;
     let client = crate::sale::client(&one).await;
     until(async || (work(&client, "job").await.len() == 65).then_some(())).await;
@@ -116,7 +116,9 @@ async fn a_series_is_managed_over_http() {
     let partition = &one.partition_of("nightly").local_replica().expect("a replica");
     let node = host.node();
     assert!(
-        !scheduling::series::recalculate_next_date(node, partition, "default", "nightly").await.expect("calculated")
+        !scheduling::series::move_next_date_if_outdated(node, partition, "default", "nightly")
+            .await
+            .expect("calculated")
     );
 
     assert_eq!(http.send(http.request(reqwest::Method::DELETE, &path)).await.json["deleted"], true);

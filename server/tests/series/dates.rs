@@ -5,15 +5,15 @@ use node::time::zones::TimeZones;
 use proto::series::v1::Series;
 use proto::v1::LocalTimePolicy;
 use scheduler::memory::MemoryStore;
-use scheduling::series::{CalendarSnapshot, Occurrence, RuleCalendar, parse_settings};
+use scheduling::series::{CalendarSnapshot, Occurrence, RuleWithDaysOff, parse_settings};
 
 use super::{job, ms};
 
 const TEN_YEARS_MS: u64 = 3_653 * 86_400_000;
 
-fn calendar(series: Series) -> Result<RuleCalendar, Error> {
+fn calendar(series: Series) -> Result<RuleWithDaysOff, Error> {
     let zones = TimeZones::bundled();
-    RuleCalendar::from_rule(&parse_settings(series, &zones)?.rule, &zones)
+    RuleWithDaysOff::from_rule(&parse_settings(series, &zones)?.rule, &zones)
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn the_end_of_a_built_in_table_has_a_warning() {
         let (zones, series) = (TimeZones::bundled(), Series { start, calendars, ..job(rule, "Asia/Seoul") });
         let rule = parse_settings(series, &zones).expect("a series").rule;
         let snapshot = CalendarSnapshot::read(&MemoryStore::default(), "shop", &rule).expect("read");
-        RuleCalendar::from_rule(&rule, &zones)
+        RuleWithDaysOff::from_rule(&rule, &zones)
             .expect("a rule")
             .with_named_calendars(snapshot)
             .warnings(ms(now))
@@ -49,11 +49,11 @@ fn check(line: &str) {
     let series = Series { start: start.into(), clock_change, ..job(rule, zone) };
     let calendar = calendar(series).unwrap_or_else(|error| panic!("{line}: {error}"));
     let (mut year, mut before, until) = (&after[..4], ms(after), ms(after) + TEN_YEARS_MS);
-    let mut dates = calendar.dates(before, until);
+    let mut dates = calendar.occurrences_after(before, until);
     for word in expected.split(' ') {
         let found = dates.next();
         // A leader restarts the calculation at every date, which must give the same result.
-        assert_eq!(calendar.dates(before, until).next(), found, "{line}: anew before {word}");
+        assert_eq!(calendar.occurrences_after(before, until).next(), found, "{line}: anew before {word}");
         if word == "." {
             return assert_eq!(found, None, "{line}");
         }
@@ -85,7 +85,7 @@ fn days_with_a_clock_change_are_shorter_and_longer() {
         [("* * * * *", spring, 1_380), ("* * * * *", autumn, 1_500), ("0 */2 * * *", spring, 12)]
     {
         let calendar = calendar(job(rule, "America/New_York")).expect("a rule");
-        let dates: Vec<Occurrence> = calendar.dates(ms(from) - 1, ms(to) - 1).collect();
+        let dates: Vec<Occurrence> = calendar.occurrences_after(ms(from) - 1, ms(to) - 1).collect();
         assert_eq!(dates.len(), count, "{rule} from {from}");
         assert!(dates.is_sorted_by(|one, next| one.date.at < next.date.at));
     }

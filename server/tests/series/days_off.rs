@@ -1,7 +1,7 @@
 //! Days off and excluded days, in the state machine. Times are in February 2027 in Seoul, where the 1st is a Monday.
 
 use domain::calendar::{self, KOREAN_HOLIDAYS_ID, Update};
-use domain::series::{Date, Exclude, Kind, NotRunReason};
+use domain::series::{CommandKind, Date, Exclude, NotRunReason};
 use proto::series::v1::{DayOff, Missed, Series};
 use scheduling::series::CalendarSnapshot;
 
@@ -12,13 +12,13 @@ fn with(rule: &str, day_off: DayOff) -> Series {
     Series { calendars: vec![KOREAN_HOLIDAYS_ID.into()], day_off: day_off.into(), ..job(rule, "Asia/Seoul") }
 }
 
-fn add(days: &[u8]) -> calendar::Kind {
+fn add(days: &[u8]) -> calendar::CommandKind {
     let add = days.iter().map(|day| (format!("2027-02-{day:02}"), "Closed".to_owned())).collect();
-    calendar::Kind::Update(Update { add, ..Update::default() })
+    calendar::CommandKind::Update(Update { add, ..Update::default() })
 }
 
-fn reset() -> calendar::Kind {
-    calendar::Kind::Delete(())
+fn reset() -> calendar::CommandKind {
+    calendar::CommandKind::Delete(())
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn skip_leaves_out_holidays_but_not_weekends() {
     world.until("10T12:00");
     assert_eq!(world.ran(), ["05T18:00", "10T09:00"]);
     assert_eq!(world.not_run(NotRunReason::DayOff), ["06T18:00", "07T18:00", "08T18:00", "09T18:00"]);
-    assert_eq!(world.series().not_run[1].date.day_off_note, "2027-02-07 is 설날 (kr-holidays)");
+    assert_eq!(world.series().recent_not_run_dates[1].date.day_off_note, "2027-02-07 is 설날 (kr-holidays)");
     world.until("13T12:00");
     assert_eq!(world.ran().last(), Some(&"13T09:00"));
 }
@@ -55,7 +55,7 @@ fn a_moved_date_keeps_its_name_and_colliding_dates_run_once() {
     world.until("15T12:00");
     assert_eq!(world.ran(), ["12T09:00", "15T09:00"]);
     assert_eq!(
-        world.series().not_run[0].date.day_off_note,
+        world.series().recent_not_run_dates[0].date.day_off_note,
         "2027-02-13 is a Saturday, merged with the run on 2027-02-15"
     );
 }
@@ -67,7 +67,7 @@ fn a_new_holiday_moves_the_waiting_timer() {
     assert_eq!(world.timer().expect("a timer").due.as_millis(), at("23T09:00"));
     world.until("28T00:00");
     assert_eq!((world.ran(), world.starts()), (vec!["25T09:00"], vec![at("23T09:00")]));
-    assert!(world.series().not_run.is_empty());
+    assert!(world.series().recent_not_run_dates.is_empty());
 }
 
 #[test]
@@ -97,8 +97,11 @@ fn a_date_on_an_election_day_runs_once_while_leaders_of_two_releases_alternate()
         };
         // Release 0.3.0 sees a calendar without the election.
         let election = vec!["2028-04-12".to_owned()];
-        let old =
-            start(calendar::Kind::Update(Update { remove: election.clone(), built_in: election, ..Update::default() }));
+        let old = start(calendar::CommandKind::Update(Update {
+            remove: election.clone(),
+            built_in: election,
+            ..Update::default()
+        }));
         let old = CalendarSnapshot::read(&old.store, NAMESPACE, &old.series().settings.rule).expect("read");
         // Each bit chooses the release that leads until one of the times.
         for leaders in 0..1 << times.len() {
@@ -146,7 +149,7 @@ fn a_date_that_is_due_during_a_change_of_the_days_off_runs_once() {
 fn an_excluded_day_stays_excluded_when_it_moves_past_several_holidays() {
     let mut world = World::with(with("0 9,18 6 * *", DayOff::Next), "01T00:00");
     let date = Date { name: "2027-02-06".into(), at: at("07T00:00") - 1, ..Date::default() };
-    world.ask(Kind::Exclude(Exclude { date, undo: false })).expect("excluded");
+    world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
     world.until("28T00:00");
     assert_eq!((world.ran().len(), world.series().counts.excluded), (0, 2));
 }
@@ -169,7 +172,7 @@ fn a_date_that_moves_to_before_the_put_is_recorded() {
     world.until("28T00:00");
     assert!(world.ran().is_empty());
     let note = "2027-02-14 is a Sunday, and 2027-02-12 is before the series could run";
-    assert_eq!(world.series().not_run[0].date.day_off_note, note);
+    assert_eq!(world.series().recent_not_run_dates[0].date.day_off_note, note);
 }
 
 #[test]
@@ -195,7 +198,7 @@ fn an_older_copy_of_a_calendar_is_ignored() {
     for (version, day) in [(3, "2027-02-25"), (2, "2027-02-01")] {
         let days = [(day.to_owned(), String::new())].into();
         let copy = calendar::Calendar { id: KOREAN_HOLIDAYS_ID.into(), version, days, ..Default::default() };
-        world.change_calendar(calendar::Kind::Copy(copy));
+        world.change_calendar(calendar::CommandKind::StoreIfNewer(copy));
     }
     assert_eq!(world.timer().expect("a timer").due.as_millis(), at("26T09:00"));
 }
@@ -205,7 +208,7 @@ fn an_excluded_day_is_a_day_in_the_zone_of_the_series() {
     for rule in ["0 3,15 * * *", "every 43200"] {
         let mut world = World::with(Series { start: "2027-02-01T03:00".into(), ..job(rule, "Asia/Seoul") }, "14T12:00");
         let date = Date { name: "2027-02-15".into(), at: at("16T00:00") - 1, ..Date::default() };
-        world.ask(Kind::Exclude(Exclude { date, undo: false })).expect("excluded");
+        world.ask(CommandKind::Exclude(Exclude { date, undo: false })).expect("excluded");
         world.until("16T12:00");
         assert_eq!((world.starts(), world.series().counts.excluded), (vec![at("14T15:00"), at("16T03:00")], 2));
     }

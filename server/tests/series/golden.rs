@@ -1,9 +1,10 @@
 //! Golden files for the keys, the row, the commands and the reply of series.
 
-use domain::calendar::{self, Calendar, Calendars};
+use domain::calendar::{self, Calendar, CalendarBusiness};
 use domain::series::{
-    Advance, Answer, Command, Counts, Date, DaysOff, Exclude, Kind, ManualRun, Missed, MoveNextDate, NotRunDate,
-    NotRunReason, Overlap, Put, Resume, Rule, RunNow, RunResult, Series, SeriesBusiness, Settings, State, Template,
+    Advance, Answer, Command, CommandKind, Date, DateCountsByResult, DaysOff, Exclude, ManualRun, MissedDatePolicy,
+    MoveNextDate, NotRunDate, NotRunReason, OverlapPolicy, Put, Resume, Rule, RunNow, RunResult, Series,
+    SeriesBusiness, Settings, State, WorkTemplate,
 };
 use domain::{BusinessCommand, keys, stored};
 use golden::Golden;
@@ -18,7 +19,7 @@ fn date(day: u64) -> Date {
 fn settings() -> Settings {
     let (cron, rrule, zone, start) =
         ("0 0 * * *".into(), "FREQ=DAILY".into(), "Asia/Seoul".into(), "2027-01-01T00:00".into());
-    let template = Template {
+    let template = WorkTemplate {
         topic: "settle".into(),
         shard_key: "books".into(),
         payload: "close-the-day".into(),
@@ -27,13 +28,13 @@ fn settings() -> Settings {
         retry: Some(RetryPolicy { max_attempts: 3, ..RetryPolicy::default() }),
     };
     let rule = Rule { cron, every_s: 90, rrule, zone, start, clock_change: 4, ..Rule::default() };
-    Settings { rule, missed: Missed::All.into(), overlap: Overlap::BufferOne.into(), template }
+    Settings { rule, missed: MissedDatePolicy::All.into(), overlap: OverlapPolicy::BufferOne.into(), template }
 }
 
 #[test]
 fn golden_bytes_of_series() {
     let mut golden = Golden::of(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/series"));
-    golden.bytes("key-series", &keys::series("shop", "nightly"));
+    golden.assert_matches_and_read("key-series", &keys::series("shop", "nightly"));
     let reasons = [
         NotRunReason::Missed,
         NotRunReason::Overlap,
@@ -41,48 +42,55 @@ fn golden_bytes_of_series() {
         NotRunReason::ClockChange,
         NotRunReason::Refused,
     ];
-    golden.bytes("key-not-run", &reasons.map(|why| keys::series_not_run("shop", why.name())).concat());
-    let counts = Counts { ran: 1, missed: 2, overlap: 3, excluded: 4, clock_change: 5, refused: 6, day_off: 0 };
+    golden.assert_matches_and_read(
+        "key-not-run",
+        &reasons.map(|why| keys::series_not_run_counter("shop", why.name())).concat(),
+    );
+    let counts =
+        DateCountsByResult { ran: 1, missed: 2, overlap: 3, excluded: 4, clock_change: 5, refused: 6, day_off: 0 };
     let not_run = reasons.map(|why| NotRunDate { date: date(13), why: why.into() }).to_vec();
     let timer = "bosingak.timer.{nightly}.8192".to_owned();
     let series = Series {
         id: "nightly".into(),
         settings: settings(),
         version: 2,
-        revision: 3,
+        dates_revision: 3,
         state: State::Ended.into(),
         handled_until: date(14).at,
         last_handled_date_name: date(14).name,
         next_date: Some(date(16)),
-        date_from_previous_rule: Some(date(15)),
+        due_date_of_previous_rule: Some(date(15)),
         timer_id: timer.clone(),
-        latest_work_id: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
-        buffered_date: Some(date(14)),
-        waiting_since: date(14).at + 4,
+        latest_work_trigger_id: "bosingak.series.{nightly}.2027-02-12T00:00".into(),
+        date_awaiting_previous_work: Some(date(14)),
+        overlap_wait_started_at: date(14).at + 4,
         catch_up_runs_in_a_row: 7,
-        excluded: vec![date(20)],
+        excluded_dates: vec![date(20)],
         counts,
-        not_run: not_run.clone(),
+        recent_not_run_dates: not_run.clone(),
         ended_at: date(21).at,
         ..Series::default()
     };
     golden.value("series", series.clone(), stored::encode, |bytes| stored::decode("series", &bytes).expect("a row"));
     let traceparent = format!("00-{:032x}-{:016x}-01", 1, 2);
-    golden.bytes("series-traced", &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }));
-    golden.bytes("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
+    golden.assert_matches_and_read(
+        "series-traced",
+        &stored::encode(&Series { traceparent: traceparent.clone(), ..Series::default() }),
+    );
+    golden.assert_matches_and_read("put-traced", &Put { traceparent, ..Put::default() }.encode_to_vec());
     let request = bytes::Bytes::from_static(&[7; 16]);
     let run = ManualRun { request_id: request.clone(), result: RunResult::Skipped.into(), work_id: "w".into() };
     let manual = Series { skipped_in_a_row: 3, manual_runs: vec![run.clone()], ..Series::default() };
-    golden.bytes("series-run-manually", &stored::encode(&manual));
-    golden.bytes("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
-    golden.bytes("key-skipping", &domain::keys::series_skipping("shop", "nightly"));
+    golden.assert_matches_and_read("series-run-manually", &stored::encode(&manual));
+    golden.assert_matches_and_read("answer-run-now", &Answer { series: None, manual_run: Some(run) }.encode_to_vec());
+    golden.assert_matches_and_read("key-skipping", &domain::keys::series_that_keeps_skipping("shop", "nightly"));
     let answer = Answer { series: Some(series), manual_run: None };
     golden.value("answer", answer, Message::encode_to_vec, |bytes| Answer::decode(bytes).expect("an answer"));
     let put = Put {
         settings: settings(),
         expected_version: 1,
         effective_since: date(14).at,
-        next: Some(date(15)),
+        first_date: Some(date(15)),
         ..Put::default()
     };
     let (run, next) = (Some(date(14)), Some(date(15)));
@@ -97,16 +105,21 @@ fn golden_bytes_of_series() {
         calendar_change_count: 0,
     };
     for (name, kind) in [
-        ("put", Kind::Put(Box::new(put))),
-        ("occur", Kind::Advance(Box::new(occur))),
-        ("pause", Kind::Pause(())),
-        ("resume", Kind::Resume(Resume { catch_up: true })),
-        ("exclude", Kind::Exclude(Exclude { date: date(20), undo: true })),
-        ("delete", Kind::Delete(())),
-        ("run-now", Kind::RunNow(RunNow { request_id: request })),
+        ("put", CommandKind::Put(Box::new(put))),
+        ("occur", CommandKind::Advance(Box::new(occur))),
+        ("pause", CommandKind::Pause(())),
+        ("resume", CommandKind::Resume(Resume { catch_up: true })),
+        ("exclude", CommandKind::Exclude(Exclude { date: date(20), undo: true })),
+        ("delete", CommandKind::Delete(())),
+        ("run-now", CommandKind::RunNow(RunNow { request_id: request })),
         (
             "move",
-            Kind::MoveNextDate(MoveNextDate { timer_id: timer, revision: 3, next: date(16), calendar_change_count: 0 }),
+            CommandKind::MoveNextDate(MoveNextDate {
+                timer_id: timer,
+                revision: 3,
+                next: date(16),
+                calendar_change_count: 0,
+            }),
         ),
     ] {
         golden.value(
@@ -118,30 +131,39 @@ fn golden_bytes_of_series() {
     }
     days_off(&mut golden);
     calendars(&mut golden);
-    golden.done();
+    golden.assert_all_files_used();
 }
 
 fn days_off(golden: &mut Golden) {
     let days_off = Some(DaysOff { calendars: vec!["office".into()], weekend_bits: 0b110_0000, policy: 3 });
-    golden.bytes("rule-with-days-off", &Rule { dialect: 2, days_off, ..Rule::default() }.encode_to_vec());
+    golden.assert_matches_and_read(
+        "rule-with-days-off",
+        &Rule { dialect: 2, days_off, ..Rule::default() }.encode_to_vec(),
+    );
     let day_off = Date { is_day_off: true, day_off_note: "2027-02-14 is a Sunday".into(), ..date(14) };
     let not_run = vec![NotRunDate { date: day_off, why: NotRunReason::DayOff.into() }];
-    let passed = Counts { day_off: 1, ..Counts::default() };
-    golden.bytes(
+    let passed = DateCountsByResult { day_off: 1, ..DateCountsByResult::default() };
+    golden.assert_matches_and_read(
         "occur-day-off",
         &Advance { not_run_counts: passed, not_run, calendar_change_count: 5, ..Advance::default() }.encode_to_vec(),
     );
-    golden.bytes("put-with-calendars", &Put { calendar_change_count: 5, ..Put::default() }.encode_to_vec());
-    golden.bytes(
+    golden.assert_matches_and_read(
+        "put-with-calendars",
+        &Put { calendar_change_count: 5, ..Put::default() }.encode_to_vec(),
+    );
+    golden.assert_matches_and_read(
         "move-with-calendars",
         &MoveNextDate { calendar_change_count: 5, ..MoveNextDate::default() }.encode_to_vec(),
     );
-    golden.bytes("key-day-off", &keys::series_not_run("shop", NotRunReason::DayOff.name()));
+    golden.assert_matches_and_read("key-day-off", &keys::series_not_run_counter("shop", NotRunReason::DayOff.name()));
 }
 
 fn calendars(golden: &mut Golden) {
-    golden.bytes("key-calendar", &keys::calendar("shop", "office"));
-    golden.bytes("calendar-changes", &[keys::calendar_changes("shop"), stored::encode(&5_u64)].concat());
+    golden.assert_matches_and_read("key-calendar", &keys::calendar("shop", "office"));
+    golden.assert_matches_and_read(
+        "calendar-changes",
+        &[keys::calendar_change_count("shop"), stored::encode(&5_u64)].concat(),
+    );
     let days = std::collections::BTreeMap::from([("2027-05-03".to_owned(), "Closed".to_owned())]);
     let dates = vec!["2027-07-17".to_owned()];
     let row = Calendar {
@@ -153,13 +175,18 @@ fn calendars(golden: &mut Golden) {
     };
     golden.value("calendar", row.clone(), stored::encode, |bytes| stored::decode("calendar", &bytes).expect("a row"));
     for (name, kind) in [
-        ("put", calendar::Kind::Put(calendar::Put { days: days.clone(), expected_version: 1 })),
-        ("update", calendar::Kind::Update(calendar::Update { add: days, remove: dates.clone(), built_in: dates })),
-        ("delete", calendar::Kind::Delete(())),
-        ("copy", calendar::Kind::Copy(row)),
+        ("put", calendar::CommandKind::Put(calendar::Put { days: days.clone(), expected_version: 1 })),
+        (
+            "update",
+            calendar::CommandKind::Update(calendar::Update { add: days, remove: dates.clone(), built_in: dates }),
+        ),
+        ("delete", calendar::CommandKind::Delete(())),
+        ("copy", calendar::CommandKind::StoreIfNewer(row)),
     ] {
         let command = calendar::Command { id: "office".into(), kind: Some(kind) };
-        golden
-            .bytes(&format!("command-calendar-{name}"), &BusinessCommand::wrap::<Calendars>(&command).encode_to_vec());
+        golden.assert_matches_and_read(
+            &format!("command-calendar-{name}"),
+            &BusinessCommand::wrap::<CalendarBusiness>(&command).encode_to_vec(),
+        );
     }
 }

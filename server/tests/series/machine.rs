@@ -1,14 +1,14 @@
 //! The state machine with the leader's calculation. Times are in February 2027 in Seoul.
 
 use domain::Reason;
-use domain::series::{self, Kind, NotRunReason, Resume, State};
+use domain::series::{self, CommandKind, NotRunReason, Resume, State};
 use node::time::zones::TimeZones;
 use proto::series::v1::{Missed, Overlap, Series};
 use proto::v1::LocalTimePolicy;
-use scheduler::command::{Cancel, Fail, Kind as Proposed, SetTopic, TopicSettings};
+use scheduler::command::{Cancel, CommandKind as Proposed, Fail, SetTopic, TopicSettings};
 use scheduler::record::default_topic_settings;
 use scheduler::reply::Reply;
-use scheduling::series::{RuleCalendar, plan};
+use scheduling::series::{RuleWithDaysOff, plan};
 
 use super::world::{NAMESPACE, World, at, report};
 use super::{job, ms};
@@ -75,7 +75,7 @@ fn an_edit_that_crosses_an_occurrence_does_not_run_it_twice() {
             world.ask(put).expect("put");
         }
         world.until("15T11:00");
-        assert_eq!((world.ran(), world.series().not_run), (vec!["15T09:00", "15T10:00"], vec![]));
+        assert_eq!((world.ran(), world.series().recent_not_run_dates), (vec!["15T09:00", "15T10:00"], vec![]));
     }
 }
 
@@ -102,7 +102,7 @@ fn a_put_keeps_timer_and_pause_and_checks_the_version() {
         (Reason::VersionMismatch, 2, timer)
     );
     assert_eq!(world.ask(world.putting(seoul("0 0 30 2 *"), 0)).expect_err("no date").field, "series.cron");
-    world.ask(Kind::Pause(())).expect("paused");
+    world.ask(CommandKind::Pause(())).expect("paused");
     world.put(seoul("0 1 * * *"));
     world.until("20T00:00");
     assert_eq!((world.series().state(), world.ran().len()), (State::Paused, 0));
@@ -121,7 +121,10 @@ fn exclusions_persist() {
     world.until("19T12:00");
     assert_eq!(world.ran(), ["15T00:00", "17T00:00", "18T00:00", "19T00:00"]);
     assert!(world.runs.iter().all(|work| work.content.as_ref().is_some_and(|work| work.payload == "second")));
-    assert_eq!((world.not_run(NotRunReason::Excluded), world.series().excluded), (vec!["16T00:00".to_owned()], vec![]));
+    assert_eq!(
+        (world.not_run(NotRunReason::Excluded), world.series().excluded_dates),
+        (vec!["16T00:00".to_owned()], vec![])
+    );
     let taken = (0..70).map(|n| world.exclude(&format!("25T0{}:0{}", n / 10, n % 10), false)).filter(Result::is_ok);
     assert_eq!(taken.count(), 64);
 }
@@ -130,7 +133,7 @@ fn exclusions_persist() {
 fn a_recreated_series_runs_an_occurrence_once() {
     let mut world = World::with(seoul("0 0 * * *"), "14T09:00");
     world.until("14T10:00");
-    assert_eq!([(); 2].map(|()| world.ask(Kind::Delete(()))), [Ok(false), Ok(true)]);
+    assert_eq!([(); 2].map(|()| world.ask(CommandKind::Delete(()))), [Ok(false), Ok(true)]);
     world.until("14T10:01");
     world.put(seoul("0 0 * * *"));
     world.until("15T12:00");
@@ -222,9 +225,9 @@ fn a_pause_skips_occurrences_unless_the_series_catches_up() {
         [(false, &["15T11:30"][..], &[][..]), (true, &["15T10:30", "15T11:30"], &["15T09:30"])]
     {
         let mut world = World::with(seoul("30 * * * *"), "15T09:00");
-        world.ask(Kind::Pause(())).expect("paused");
+        world.ask(CommandKind::Pause(())).expect("paused");
         world.until("15T11:00");
-        world.ask(Kind::Resume(Resume { catch_up })).expect("resumed");
+        world.ask(CommandKind::Resume(Resume { catch_up })).expect("resumed");
         world.until("15T12:00");
         assert_eq!(world.ran(), ran);
         assert_eq!(world.not_run(NotRunReason::Missed), missed as &[&str]);
@@ -283,10 +286,10 @@ fn long_work_is_polled_rarely() {
 #[test]
 fn work_over_the_quota_is_rejected_and_the_series_continues() {
     let mut world = World::with(seoul("0 0 * * *"), "14T12:00");
-    world.ask(Kind::Pause(())).expect("paused");
+    world.ask(CommandKind::Pause(())).expect("paused");
     (1..scheduler::machine::TOPICS_PER_NAMESPACE_MAX)
         .for_each(|n| set_topic(&mut world, &format!("t{n}"), default_topic_settings()));
-    world.ask(Kind::Resume(Resume::default())).expect("resumed");
+    world.ask(CommandKind::Resume(Resume::default())).expect("resumed");
     world.until("16T12:00");
     assert_eq!(world.not_run(NotRunReason::Refused), ["15T00:00", "16T00:00"]);
 }
@@ -307,7 +310,7 @@ fn a_series_ends_and_is_removed_a_week_later() {
     world.until("04T00:00");
     assert_eq!((world.ran().len(), world.series().state()), (2, State::Ended));
     assert!(world.put(twice("2027-02-02T09:00")), "a deployment may put it again");
-    assert_eq!(world.ask(Kind::Pause(())).expect_err("ended").reason_name, "WRONG_STATE");
+    assert_eq!(world.ask(CommandKind::Pause(())).expect_err("ended").reason_name, "WRONG_STATE");
     world.put(twice("2027-02-12T09:00"));
     world.until("20T08:59");
     assert_eq!((world.ran().len(), world.series().state()), (4, State::Ended));
@@ -322,12 +325,12 @@ fn new_zone_data_moves_the_timer_and_runs_nothing_twice() {
     world.until("15T09:30");
     let calendar = |zone: &str| {
         let rule = series::Rule { zone: zone.into(), ..world.series().settings.rule };
-        RuleCalendar::from_rule(&rule, &TimeZones::bundled()).expect("a rule")
+        RuleWithDaysOff::from_rule(&rule, &TimeZones::bundled()).expect("a rule")
     };
     assert_eq!(plan::move_next_date_command(&world.series(), &calendar("Asia/Seoul"), world.now), None);
     let moved =
         plan::move_next_date_command(&world.series(), &calendar("Asia/Shanghai"), world.now).expect("another moment");
-    assert_eq!([(); 2].map(|()| world.ask(Kind::MoveNextDate(moved.clone()))), [Ok(false), Ok(true)]);
+    assert_eq!([(); 2].map(|()| world.ask(CommandKind::MoveNextDate(moved.clone()))), [Ok(false), Ok(true)]);
     assert_eq!(world.timer().expect("a timer").due.as_millis(), at("16T10:00"));
 }
 

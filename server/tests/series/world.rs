@@ -1,17 +1,17 @@
 //! One in-memory partition with one series and a manual clock. The tests act as caller, leader and executor.
 
-use domain::calendar::{self, Calendars};
-use domain::series::{self, Advance, Command, Date, Exclude, Kind, NotRunReason, Rule, Series, SeriesBusiness};
+use domain::calendar::{self, CalendarBusiness};
+use domain::series::{self, Advance, Command, CommandKind, Date, Exclude, NotRunReason, Rule, Series, SeriesBusiness};
 use domain::{BusinessCommand, Domains, Refusal};
 use node::time::zones::TimeZones;
 use prost::Message;
 use proto::series::v1;
-use scheduler::command::{self, Business, Complete, DeliveryRef, Entry, Kind as Proposed};
+use scheduler::command::{self, Business, CommandKind as Proposed, Complete, DeliveryRef, Entry};
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal as Refused, Reply};
-use scheduling::series::{CalendarSnapshot, RuleCalendar, parse_settings, plan};
+use scheduling::series::{CalendarSnapshot, RuleWithDaysOff, parse_settings, plan};
 
 use super::ms;
 
@@ -43,11 +43,11 @@ pub fn report(trigger: &TriggerView) -> Option<DeliveryRef> {
     Some(DeliveryRef { namespace, id, generation, attempt: 1, ..DeliveryRef::default() })
 }
 
-fn body(kind: Kind) -> bytes::Bytes {
+fn body(kind: CommandKind) -> bytes::Bytes {
     let command = Command { series: "job".into(), kind: Some(kind) };
-    node::partition::commands::encode_business_command(domain::Kind::Business(BusinessCommand::wrap::<SeriesBusiness>(
-        &command,
-    )))
+    node::partition::commands::encode_business_command(domain::CommandKind::Business(BusinessCommand::wrap::<
+        SeriesBusiness,
+    >(&command)))
 }
 
 impl World {
@@ -71,7 +71,7 @@ impl World {
     }
 
     /// Applies a series command. Returns `true` if it changed nothing.
-    pub fn ask(&mut self, kind: Kind) -> Result<bool, Refusal> {
+    pub fn ask(&mut self, kind: CommandKind) -> Result<bool, Refusal> {
         match self.apply(Some(Proposed::Business(Business { namespace: NAMESPACE.into(), body: body(kind) }))) {
             Some(Reply::Business(body)) => Ok(domain::Reply::decode(body).expect("a reply").replayed),
             Some(Reply::Refused(Refused::Business(body))) => Err(Refusal::decode(body).expect("a refusal")),
@@ -79,23 +79,23 @@ impl World {
         }
     }
 
-    fn calendar(&self, rule: &Rule) -> RuleCalendar {
+    fn calendar(&self, rule: &Rule) -> RuleWithDaysOff {
         let snapshot = CalendarSnapshot::read(&self.store, NAMESPACE, rule).expect("read");
-        RuleCalendar::from_rule(rule, &TimeZones::bundled())
+        RuleWithDaysOff::from_rule(rule, &TimeZones::bundled())
             .expect("a rule")
             .with_named_calendars(self.leader_calendars.clone().unwrap_or(snapshot))
     }
 
     /// Applies a command to the built-in calendar.
-    pub fn apply_calendar(&mut self, kind: calendar::Kind) {
+    pub fn apply_calendar(&mut self, kind: calendar::CommandKind) {
         let command = calendar::Command { id: calendar::KOREAN_HOLIDAYS_ID.into(), kind: Some(kind) };
         let reply =
-            self.apply(Some(node::partition::commands::wrap_business_command::<Calendars>(NAMESPACE, &command)));
+            self.apply(Some(node::partition::commands::wrap_business_command::<CalendarBusiness>(NAMESPACE, &command)));
         assert!(matches!(reply, Some(Reply::Business(_))), "{reply:?}");
     }
 
     /// Changes the built-in calendar, and moves the timer as a leader does.
-    pub fn change_calendar(&mut self, kind: calendar::Kind) {
+    pub fn change_calendar(&mut self, kind: calendar::CommandKind) {
         self.apply_calendar(kind);
         self.move_timer();
     }
@@ -109,15 +109,15 @@ impl World {
     fn move_timer(&mut self) {
         let series = self.series();
         if let Some(moved) = plan::move_next_date_command(&series, &self.calendar(&series.settings.rule), self.now) {
-            assert_eq!(self.ask(Kind::MoveNextDate(moved)), Ok(false));
+            assert_eq!(self.ask(CommandKind::MoveNextDate(moved)), Ok(false));
         }
     }
 
     /// Returns the put command that a leader would propose for this series now.
-    pub fn putting(&self, series: v1::Series, expected_version: u64) -> Kind {
+    pub fn putting(&self, series: v1::Series, expected_version: u64) -> CommandKind {
         let settings = parse_settings(series, &TimeZones::bundled()).expect("a series");
         let calendar = self.calendar(&settings.rule);
-        Kind::Put(Box::new(plan::put_command(settings, expected_version, &calendar, self.now)))
+        CommandKind::Put(Box::new(plan::put_command(settings, expected_version, &calendar, self.now)))
     }
 
     pub fn put(&mut self, series: v1::Series) -> bool {
@@ -126,7 +126,7 @@ impl World {
 
     pub fn exclude(&mut self, time: &str, undo: bool) -> Result<bool, Refusal> {
         let date = Date { name: format!("2027-02-{time}"), at: at(time), ..Date::default() };
-        self.ask(Kind::Exclude(Exclude { date, undo }))
+        self.ask(CommandKind::Exclude(Exclude { date, undo }))
     }
 
     pub fn find(&self) -> Option<Series> {
@@ -138,7 +138,7 @@ impl World {
     }
 
     pub fn trigger(&self, id: &str) -> Option<TriggerView> {
-        read::get(&self.store, NAMESPACE, id).expect("read")
+        read::get_trigger(&self.store, NAMESPACE, id).expect("read")
     }
 
     pub fn timer(&self) -> Option<TriggerView> {
@@ -155,19 +155,21 @@ impl World {
         let report = report(&self.timer().expect("a timer"));
         Proposed::Complete(Complete {
             delivery: report,
-            business_command: body(Kind::Advance(Box::new(occur))),
+            business_command: body(CommandKind::Advance(Box::new(occur))),
             ..Complete::default()
         })
     }
 
     /// Applies the completion of a timer, and starts the job that it scheduled.
     pub fn complete(&mut self, completion: Proposed) {
-        let before = self.series().latest_work_id;
+        let before = self.series().latest_work_trigger_id;
         let reply = self.apply(Some(completion));
-        assert!(matches!(reply, Some(Reply::Decided(_))), "{reply:?}");
+        assert!(matches!(reply, Some(Reply::OutcomeDecided(_))), "{reply:?}");
         self.timers += 1;
-        if let Some(work) =
-            self.find().filter(|series| series.latest_work_id != before).and_then(|it| self.trigger(&it.latest_work_id))
+        if let Some(work) = self
+            .find()
+            .filter(|series| series.latest_work_trigger_id != before)
+            .and_then(|it| self.trigger(&it.latest_work_trigger_id))
         {
             self.running.push((self.now + self.work_s * 1_000, work.clone()));
             self.runs.push(work);
@@ -208,7 +210,7 @@ impl World {
 
     /// Returns the dates that did not run for this reason.
     pub fn not_run(&self, why: NotRunReason) -> Vec<String> {
-        let listed = self.series().not_run.into_iter().filter(|one| one.why() == why);
+        let listed = self.series().recent_not_run_dates.into_iter().filter(|one| one.why() == why);
         listed.map(|one| one.date.name.replace("2027-02-", "")).collect()
     }
 }

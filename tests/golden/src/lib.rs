@@ -47,7 +47,7 @@ impl Golden {
     }
 
     /// Asserts that `today`, the current encoding, equals the golden bytes, and returns them.
-    pub fn bytes(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
+    pub fn assert_matches_and_read(&mut self, name: &str, today: &[u8]) -> Vec<u8> {
         let kept = self.recorded_bytes(name, today);
         assert_eq!(hex(today), hex(&kept), "{name}: what is written today differs from what was");
         kept
@@ -61,12 +61,12 @@ impl Golden {
         encode: impl Fn(&T) -> Vec<u8>,
         decode: impl Fn(Bytes) -> T,
     ) {
-        let kept = self.bytes(name, &encode(&value));
+        let kept = self.assert_matches_and_read(name, &encode(&value));
         assert_eq!(decode(Bytes::from(kept)), value, "{name}: what was written means something else today");
     }
 
     /// Asserts that a test case has used every file: a format that was once written must stay readable.
-    pub fn done(self) {
+    pub fn assert_all_files_used(self) {
         let there: BTreeSet<String> = files(&self.dir).iter().map(|path| name(path)).collect();
         assert_eq!(there, self.seen, "every file has a case, and every case a file");
     }
@@ -144,7 +144,7 @@ mod tests {
     fn a_changed_byte_is_reported() {
         let dir = tempfile::tempdir().expect("made");
         fs::write(dir.path().join("a.1.hex"), hex(b"kept")).expect("written");
-        Golden::of(dir.path()).bytes("a", b"kepT");
+        Golden::of(dir.path()).assert_matches_and_read("a", b"kepT");
     }
 
     #[test]
@@ -152,6 +152,6 @@ mod tests {
     fn a_file_without_a_case_is_reported() {
         let dir = tempfile::tempdir().expect("made");
         fs::write(dir.path().join("b.1.hex"), hex(b"kept")).expect("written");
-        Golden::of(dir.path()).done();
+        Golden::of(dir.path()).assert_all_files_used();
     }
 }

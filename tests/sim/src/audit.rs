@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use checkers::history::{Event as Recorded, FinalRead, Key, State};
 use checkers::{Options, attempts, convert, effects, graceful, links, replicas};
 use scheduler::read;
-use scheduler::reply::Outcome as Standing;
+use scheduler::reply::TriggerStatus as Standing;
 
 use crate::delivery_rate;
 use crate::swarm::NODES;
@@ -117,7 +117,7 @@ fn final_reads(world: &mut World, leader: usize) {
     let keys: BTreeSet<Key> = world.history.operations.iter().map(|operation| operation.trigger.clone()).collect();
     let read_us = world.recorded_us();
     for key in keys {
-        let view = match read::get(&world.nodes[leader].store, &key.namespace, &key.id) {
+        let view = match read::get_trigger(&world.nodes[leader].store, &key.namespace, &key.id) {
             Ok(view) => view,
             Err(error) => {
                 world.broke(format!("{key} cannot be read at the end: {error}"));

@@ -29,7 +29,7 @@ struct Excess {
 impl DeliveryRates {
     /// Counts a delivery. Returns false if it exceeds the rate of its topic.
     pub fn allows(&mut self, now: Uptime, topic: &Topic) -> bool {
-        let (version, rate) = (topic.version, topic.settings.rate_milli_per_second);
+        let (version, rate) = (topic.settings_version, topic.settings.rate_milli_per_second);
         if rate == 0 {
             return true;
         }

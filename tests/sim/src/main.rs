@@ -113,7 +113,7 @@ fn bugs(arguments: &Arguments) -> ExitCode {
     use sim::bugs::{INJECTED, hunt};
 
     const WITHIN: Duration = Duration::from_secs(120);
-    if !scheduler::injected_bugs::AVAILABLE {
+    if !scheduler::injected_bugs::ARE_COMPILED_IN {
         say("this build cannot inject bugs: use ./dev sim --bugs");
         return ExitCode::from(2);
     }

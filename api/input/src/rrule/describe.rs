@@ -3,7 +3,7 @@
 use jiff::civil::Date;
 
 use super::scale::CalendarScale;
-use super::{Frequency, Rrule, RuleEnd, SkipPolicy};
+use super::{Frequency, MissingDatePolicy, Rrule, RuleEnd};
 
 impl Rrule {
     /// Describes the rule in English.
@@ -15,7 +15,7 @@ impl Rrule {
         let every = if self.interval == 1 { unit.clone() } else { format!("{} {unit}s", self.interval) };
         let time = self.start.strftime(if self.start.second() == 0 { "%H:%M" } else { "%H:%M:%S" });
         let mut parts = vec![format!("Every {every} at {time}")];
-        let weekdays = self.weekdays.iter().map(|(number, weekday)| match number {
+        let weekdays = self.ordinals_and_weekdays.iter().map(|(number, weekday)| match number {
             0 => format!("{weekday:?}"),
             _ => format!("the {} {weekday:?}", ordinal(*number)),
         });
@@ -52,12 +52,12 @@ impl Rrule {
         if self.has_only_basic_parts {
             return String::new();
         }
-        let (missing_day_text, missing_month_text) = match self.skip_policy {
-            SkipPolicy::Omit => ("it is skipped", "are skipped"),
-            SkipPolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
-            SkipPolicy::Forward => ("the day after it is used", "use the next month"),
+        let (missing_day_text, missing_month_text) = match self.missing_date_policy {
+            MissingDatePolicy::Omit => ("it is skipped", "are skipped"),
+            MissingDatePolicy::Backward => ("the day before it is used", "use the regular month of the same number"),
+            MissingDatePolicy::Forward => ("the day after it is used", "use the next month"),
         };
-        let days_min = if self.scale == CalendarScale::KoreanLunar { 29 } else { 28 };
+        let days_min = if self.calendar_scale == CalendarScale::KoreanLunar { 29 } else { 28 };
         let mut text = String::new();
         if self.frequency == Frequency::Yearly && self.months.iter().any(|month| month.is_leap) {
             text += &format!(" Years without that leap month {missing_month_text}.");

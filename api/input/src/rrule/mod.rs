@@ -28,12 +28,12 @@ pub struct Rrule {
     /// Negative days count from the end of the month.
     month_days: Vec<i32>,
     /// Weekdays with their ordinal in the month or year. 0 means every such weekday.
-    weekdays: Vec<(i32, Weekday)>,
+    ordinals_and_weekdays: Vec<(i32, Weekday)>,
     /// BYSETPOS. Negative positions count from the end of the period.
     set_positions: Vec<i32>,
     /// RSCALE: the calendar in which months and years are counted.
-    scale: CalendarScale,
-    skip_policy: SkipPolicy,
+    calendar_scale: CalendarScale,
+    missing_date_policy: MissingDatePolicy,
     end: RuleEnd,
     /// Whether the rule has none of BYSETPOS, RSCALE and SKIP. Release 0.2.0 accepted only such rules, and their
     /// descriptions must not change.
@@ -60,7 +60,7 @@ enum RuleEnd {
 
 /// The treatment of a day or a leap month that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum SkipPolicy {
+enum MissingDatePolicy {
     Omit,
     Backward,
     Forward,
@@ -69,11 +69,11 @@ enum SkipPolicy {
 impl Rrule {
     /// Returns whether the rule matches this day, which must not be before the start. Ignores the end of the rule.
     pub fn matches(&self, day: Date) -> bool {
-        if self.set_positions.is_empty() && self.skip_policy == SkipPolicy::Omit {
+        if self.set_positions.is_empty() && self.missing_date_policy == MissingDatePolicy::Omit {
             return self.passes_filters(day) && self.is_in_interval(day);
         }
         let mut cache = self.last_period_cache.lock();
-        if !cache.as_ref().is_some_and(|(period, _)| (1..=period.length).contains(&period.position(day))) {
+        if !cache.as_ref().is_some_and(|(period, _)| (1..=period.length).contains(&period.one_based_position(day))) {
             *cache = self.period_of(day).map(|period| (period, self.dates_around(period)));
         }
         cache.as_ref().is_some_and(|(_, dates)| dates.contains(&day))
@@ -104,13 +104,14 @@ impl Rrule {
 
     /// Returns whether the rule counts lunar months and years.
     pub fn is_lunar(&self) -> bool {
-        self.scale == CalendarScale::KoreanLunar
+        self.calendar_scale == CalendarScale::KoreanLunar
     }
 
     /// Returns whether a day matches BYMONTH, BYMONTHDAY and BYDAY.
     fn passes_filters(&self, day: Date) -> bool {
-        let Some(month) = self.scale.month_of(day) else { return false };
-        let is_month_day = |wanted: &i32| position_from_start(*wanted, month.days.length) == month.days.position(day);
+        let Some(month) = self.calendar_scale.month_of(day) else { return false };
+        let is_month_day =
+            |wanted: &i32| position_from_start(*wanted, month.days.length) == month.days.one_based_position(day);
         (self.months.is_empty() || self.months.contains(&month.code))
             && (self.month_days.is_empty() || self.month_days.iter().any(is_month_day))
             && self.matches_weekday(day)
@@ -120,29 +121,29 @@ impl Rrule {
     fn matches_weekday(&self, day: Date) -> bool {
         let has_ordinal = |ordinal: i32| {
             let range = match self.frequency == Frequency::Yearly && self.months.is_empty() {
-                true => self.scale.year_of(day),
-                false => self.scale.month_of(day).map(|month| month.days),
+                true => self.calendar_scale.year_of(day),
+                false => self.calendar_scale.month_of(day).map(|month| month.days),
             };
             range.is_some_and(|range| {
-                let position = range.position(day);
+                let position = range.one_based_position(day);
                 // Such a weekday has two ordinals: one from the start of the range, and a negative one from its end.
                 [(position + 6) / 7, -((range.length - position) / 7 + 1)].contains(&ordinal)
             })
         };
         let is_match =
             |&(number, weekday): &(i32, Weekday)| day.weekday() == weekday && (number == 0 || has_ordinal(number));
-        self.weekdays.is_empty() || self.weekdays.iter().any(is_match)
+        self.ordinals_and_weekdays.is_empty() || self.ordinals_and_weekdays.iter().any(is_match)
     }
 
     /// Returns whether INTERVAL selects the period of this day. Periods before the start are not selected.
     fn is_in_interval(&self, day: Date) -> bool {
         let start = self.start.date();
         let days = day.duration_since(start).as_hours() as i32 / 24;
-        let months = || self.scale.month_of(start).zip(self.scale.month_of(day));
+        let months = || self.calendar_scale.month_of(start).zip(self.calendar_scale.month_of(day));
         let periods = match self.frequency {
             Frequency::Daily => Some(days),
             Frequency::Weekly => Some((days + i32::from(start.weekday().since(self.week_start))).div_euclid(7)),
-            Frequency::Monthly => months().map(|(start, month)| month.index - start.index),
+            Frequency::Monthly => months().map(|(start, month)| month.sequence_number - start.sequence_number),
             Frequency::Yearly => months().map(|(start, month)| i32::from(month.year - start.year)),
         };
         periods.is_some_and(|periods| periods >= 0 && periods % self.interval == 0)
@@ -156,21 +157,22 @@ impl Rrule {
                 first: single_day.day_at(1 - i32::from(day.weekday().since(self.week_start)))?,
                 length: 7,
             }),
-            Frequency::Monthly => self.scale.month_of(day).map(|month| month.days),
-            Frequency::Yearly => self.scale.year_of(day),
+            Frequency::Monthly => self.calendar_scale.month_of(day).map(|month| month.days),
+            Frequency::Yearly => self.calendar_scale.year_of(day),
         }
     }
 
     /// Returns the dates of a period. With SKIP it adds those of both neighbours, which can move into the period.
     fn dates_around(&self, period: DayRange) -> BTreeSet<Date> {
-        let neighbours = [0, period.length + 1].into_iter().filter(|_| self.skip_policy != SkipPolicy::Omit);
+        let neighbours =
+            [0, period.length + 1].into_iter().filter(|_| self.missing_date_policy != MissingDatePolicy::Omit);
         let periods = neighbours.filter_map(|position| self.period_of(period.day_at(position)?)).chain([period]);
         periods.filter(|period| self.is_in_interval(period.first)).flat_map(|period| self.dates_of(period)).collect()
     }
 
     /// Returns the dates that a period generates, after BYSETPOS.
     fn dates_of(&self, period: DayRange) -> Vec<Date> {
-        let mut dates: Vec<Date> = if self.skip_policy == SkipPolicy::Omit {
+        let mut dates: Vec<Date> = if self.missing_date_policy == MissingDatePolicy::Omit {
             period.iter().filter(|day| self.passes_filters(*day)).collect()
         } else {
             let days = self.months_of(period).into_iter().flat_map(|month| self.days_of(month.days));
@@ -187,19 +189,21 @@ impl Rrule {
 
     /// Returns the months that BYMONTH selects in a month or a year. In a year, SKIP replaces a missing leap month.
     fn months_of(&self, period: DayRange) -> Vec<Month> {
-        let Some(first) = self.scale.month_of(period.first) else { return Vec::new() };
+        let Some(first) = self.calendar_scale.month_of(period.first) else { return Vec::new() };
         let is_listed = |month: &Month| self.months.is_empty() || self.months.contains(&month.code);
         if self.frequency == Frequency::Monthly {
             return [first].into_iter().filter(is_listed).collect();
         }
-        let year = self.scale.months_of_year(first.year);
+        let year = self.calendar_scale.months_of_year(first.year);
         let missing = self.months.iter().filter(|code| year.iter().all(|month| month.code != **code));
         let replacements = missing.filter_map(|code| {
             let regular = year.iter().find(|month| month.code.number == code.number)?;
-            match self.skip_policy {
-                SkipPolicy::Omit => None,
-                SkipPolicy::Backward => Some(*regular),
-                SkipPolicy::Forward => self.scale.month_of(regular.days.day_at(regular.days.length + 1)?),
+            match self.missing_date_policy {
+                MissingDatePolicy::Omit => None,
+                MissingDatePolicy::Backward => Some(*regular),
+                MissingDatePolicy::Forward => {
+                    self.calendar_scale.month_of(regular.days.day_at(regular.days.length + 1)?)
+                }
             }
         });
         year.iter().copied().filter(is_listed).chain(replacements).collect()
@@ -212,10 +216,10 @@ impl Rrule {
             return month.iter().collect();
         }
         let positions = self.month_days.iter().map(|day| position_from_start(*day, month.length));
-        let days = positions.filter_map(|position| match self.skip_policy {
-            SkipPolicy::Omit => month.day_at(position).filter(|_| (1..=month.length).contains(&position)),
-            SkipPolicy::Backward => month.day_at(position.clamp(0, month.length)),
-            SkipPolicy::Forward => month.day_at(position.clamp(1, month.length + 1)),
+        let days = positions.filter_map(|position| match self.missing_date_policy {
+            MissingDatePolicy::Omit => month.day_at(position).filter(|_| (1..=month.length).contains(&position)),
+            MissingDatePolicy::Backward => month.day_at(position.clamp(0, month.length)),
+            MissingDatePolicy::Forward => month.day_at(position.clamp(1, month.length + 1)),
         });
         days.collect()
     }

@@ -7,7 +7,7 @@ use jiff::civil::{DateTime, Time, Weekday};
 use parking_lot::Mutex;
 
 use super::scale::{CalendarScale, MonthCode};
-use super::{Frequency, Rrule, RuleEnd, SkipPolicy};
+use super::{Frequency, MissingDatePolicy, Rrule, RuleEnd};
 use crate::lunar;
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
@@ -30,10 +30,10 @@ impl Rrule {
             week_start: Weekday::Monday,
             months: Vec::new(),
             month_days: Vec::new(),
-            weekdays: Vec::new(),
+            ordinals_and_weekdays: Vec::new(),
             set_positions: Vec::new(),
-            scale: CalendarScale::Gregorian,
-            skip_policy: SkipPolicy::Omit,
+            calendar_scale: CalendarScale::Gregorian,
+            missing_date_policy: MissingDatePolicy::Omit,
             end: RuleEnd::Never,
             has_only_basic_parts: true,
             last_period_cache: Mutex::default(),
@@ -50,7 +50,7 @@ impl Rrule {
             }
             rule.parse_part(name, value).map_err(|expected| format!("expected {expected}, got {part:?}"))?;
         }
-        let has_numbered_weekday = rule.weekdays.iter().any(|(number, _)| *number != 0);
+        let has_numbered_weekday = rule.ordinals_and_weekdays.iter().any(|(number, _)| *number != 0);
         let has_days = ["BYDAY", "BYMONTHDAY", "BYMONTH"].iter().any(|name| part_names.contains(name));
         // Release 0.2.0 accepted only rules without these parts, and their descriptions must not change.
         rule.has_only_basic_parts = !["BYSETPOS", "RSCALE", "SKIP"].iter().any(|name| part_names.contains(name));
@@ -69,13 +69,15 @@ impl Rrule {
             _ if part_names.contains("SKIP") && !part_names.contains("RSCALE") => {
                 Err("expected SKIP only with RSCALE=GREGORIAN or RSCALE=DANGI".into())
             }
-            Frequency::Daily | Frequency::Weekly if rule.skip_policy != SkipPolicy::Omit => {
+            Frequency::Daily | Frequency::Weekly if rule.missing_date_policy != MissingDatePolicy::Omit => {
                 Err("expected SKIP only with FREQ=MONTHLY or YEARLY".into())
             }
-            _ if rule.scale == CalendarScale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
+            _ if rule.calendar_scale == CalendarScale::Gregorian && rule.months.iter().any(|month| month.is_leap) => {
                 Err("expected a leap month in BYMONTH only with RSCALE=DANGI".into())
             }
-            _ if rule.scale == CalendarScale::KoreanLunar && rule.month_days.iter().any(|day| day.abs() > 30) => {
+            _ if rule.calendar_scale == CalendarScale::KoreanLunar
+                && rule.month_days.iter().any(|day| day.abs() > 30) =>
+            {
                 Err("expected BYMONTHDAY from 1 to 30, or from -30 to -1, with RSCALE=DANGI".into())
             }
             _ => rule.with_defaults_from_start(),
@@ -104,16 +106,21 @@ impl Rrule {
                 self.month_days = days.ok_or("BYMONTHDAY from 1 to 31, or from -31 to -1")?;
             }
             "BYDAY" => {
-                self.weekdays = parse_list(value, parse_numbered_weekday).ok_or("BYDAY such as MO,FR or 2TU or -1SU")?
+                self.ordinals_and_weekdays =
+                    parse_list(value, parse_numbered_weekday).ok_or("BYDAY such as MO,FR or 2TU or -1SU")?
             }
             "BYSETPOS" => {
                 let positions = parse_list(value, |item| parse_nonzero_number(item, -366..=366));
                 self.set_positions = positions.ok_or("BYSETPOS from 1 to 366, or from -366 to -1")?;
             }
             "RSCALE" => {
-                self.scale = parse_scale(value).ok_or("RSCALE to be GREGORIAN, or DANGI for Korean lunar dates")?
+                self.calendar_scale =
+                    parse_scale(value).ok_or("RSCALE to be GREGORIAN, or DANGI for Korean lunar dates")?
             }
-            "SKIP" => self.skip_policy = parse_skip_policy(value).ok_or("SKIP to be OMIT, BACKWARD or FORWARD")?,
+            "SKIP" => {
+                self.missing_date_policy =
+                    parse_missing_date_policy(value).ok_or("SKIP to be OMIT, BACKWARD or FORWARD")?
+            }
             _ => {
                 return Err(
                     "only FREQ, INTERVAL, BYDAY, BYMONTHDAY, BYMONTH, BYSETPOS, WKST, RSCALE, SKIP, COUNT and UNTIL",
@@ -125,16 +132,18 @@ impl Rrule {
 
     /// Derives the parts that the text omits from the start.
     fn with_defaults_from_start(mut self) -> Result<Rrule, String> {
-        let Some(month) = self.scale.month_of(self.start.date()) else {
+        let Some(month) = self.calendar_scale.month_of(self.start.date()) else {
             let (first, last) = lunar::SUPPORTED_YEARS.into_inner();
             return Err(format!("expected a start in the lunar years {first} to {last} with RSCALE=DANGI"));
         };
-        if self.weekdays.is_empty() && self.month_days.is_empty() {
+        if self.ordinals_and_weekdays.is_empty() && self.month_days.is_empty() {
             match self.frequency {
                 Frequency::Daily => {}
                 // The ordinal 0 means every such weekday.
-                Frequency::Weekly => self.weekdays.push((0, self.start.weekday())),
-                Frequency::Monthly | Frequency::Yearly => self.month_days.push(month.days.position(self.start.date())),
+                Frequency::Weekly => self.ordinals_and_weekdays.push((0, self.start.weekday())),
+                Frequency::Monthly | Frequency::Yearly => {
+                    self.month_days.push(month.days.one_based_position(self.start.date()))
+                }
             }
             if self.frequency == Frequency::Yearly && self.months.is_empty() {
                 self.months.push(month.code);
@@ -162,11 +171,11 @@ fn parse_scale(text: &str) -> Option<CalendarScale> {
     }
 }
 
-fn parse_skip_policy(text: &str) -> Option<SkipPolicy> {
+fn parse_missing_date_policy(text: &str) -> Option<MissingDatePolicy> {
     match text {
-        "OMIT" => Some(SkipPolicy::Omit),
-        "BACKWARD" => Some(SkipPolicy::Backward),
-        "FORWARD" => Some(SkipPolicy::Forward),
+        "OMIT" => Some(MissingDatePolicy::Omit),
+        "BACKWARD" => Some(MissingDatePolicy::Backward),
+        "FORWARD" => Some(MissingDatePolicy::Forward),
         _ => None,
     }
 }

@@ -24,7 +24,7 @@ pub(super) struct Month {
     pub year: i16,
     pub code: MonthCode,
     /// A number that grows by one from each month to the next.
-    pub index: i32,
+    pub sequence_number: i32,
     pub days: DayRange,
 }
 
@@ -42,7 +42,7 @@ impl CalendarScale {
             CalendarScale::Gregorian => Some(Month {
                 year: day.year(),
                 code: MonthCode { number: day.month(), is_leap: false },
-                index: i32::from(day.year()) * 12 + i32::from(day.month()),
+                sequence_number: i32::from(day.year()) * 12 + i32::from(day.month()),
                 days: DayRange { first: day.first_of_month(), length: day.days_in_month().into() },
             }),
             CalendarScale::KoreanLunar => lunar::month_of(day).as_ref().map(Month::from_lunar),
@@ -79,7 +79,7 @@ impl Month {
         Month {
             year: month.year,
             code: MonthCode { number: month.number, is_leap: month.is_leap },
-            index: month.index as i32,
+            sequence_number: month.index as i32,
             days: DayRange { first: month.first_day, length: month.day_count.into() },
         }
     }
@@ -87,7 +87,7 @@ impl Month {
 
 impl DayRange {
     /// Returns the position of a day. The first day has position 1.
-    pub fn position(self, day: Date) -> i32 {
+    pub fn one_based_position(self, day: Date) -> i32 {
         day.duration_since(self.first).as_hours() as i32 / 24 + 1
     }
 

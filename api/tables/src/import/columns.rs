@@ -14,7 +14,7 @@ pub enum Field {
     /// The due date, with or without a time of day.
     Due,
     /// The time of day, in a column of its own. It may also hold the date if there is no `Due` column.
-    Time,
+    TimeOfDay,
     Zone,
     Topic,
     Payload,
@@ -38,7 +38,7 @@ pub enum Field {
     LunarMarker,
     /// A column that the user declared as ordinary data (`--column other=HEADER`), even if it looks like a part of the
     /// due date.
-    PlainData,
+    NotPartOfDueDate,
 }
 
 /// The accepted headers of each field, starting with the field's name. They are compared by [`normalize_header`].
@@ -46,7 +46,7 @@ pub enum Field {
 const HEADERS: &[(Field, &[&str])] = &[
     (Field::Id, &["id", "trigger id", "gift id", "order id", "아이디", "주문번호", "관리번호", "예약번호"]),
     (Field::Due, &["due", "at", "date", "due date", "send at", "send date", "일시", "날짜", "발송일", "발송일자", "발송일시", "예약일", "예약일시"]),
-    (Field::Time, &["time", "send time", "시간", "시각", "발송시간", "발송시각", "예약시간"]),
+    (Field::TimeOfDay, &["time", "send time", "시간", "시각", "발송시간", "발송시각", "예약시간"]),
     (Field::Zone, &["zone", "time zone", "시간대", "타임존"]),
     (Field::Topic, &["topic", "토픽"]),
     (Field::Payload, &["payload", "페이로드"]),
@@ -66,7 +66,8 @@ const HEADERS: &[(Field, &[&str])] = &[
 
 /// The fields that no header selects by itself, with their names in the CLI's `--column FIELD=HEADER`. The user may map
 /// several columns to each of them.
-pub(super) const MAPPING_ONLY_FIELDS: [(Field, &str); 2] = [(Field::LunarMarker, "lunar"), (Field::PlainData, "other")];
+pub(super) const MAPPING_ONLY_FIELDS: [(Field, &str); 2] =
+    [(Field::LunarMarker, "lunar"), (Field::NotPartOfDueDate, "other")];
 
 impl spreadsheet::Field for Field {
     const HEADERS: &'static [(Field, &'static [&'static str])] = HEADERS;
@@ -92,7 +93,7 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
 
 /// Returns the advice for a column that looks like a part of the due date, but may be ordinary data. It continues a
 /// sentence after "or".
-pub(super) fn advice_to_map_as_plain_data(header: &str) -> Message {
+pub(super) fn advice_to_map_as_other(header: &str) -> Message {
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",
         "enter other={header} in ‘Map columns’ if it does not concern the due date",

@@ -3,10 +3,10 @@
 //!
 //! The module `time_column` looks for the time of day, and `lunar` for markers of lunar dates.
 
-use input::text::normalize_ascii;
+use input::text::fold_lookalikes_and_trim;
 use input::time::DEFAULT_ZONE;
 
-use super::columns::{Column, Field, Table, advice_to_map_as_plain_data, unmapped_columns};
+use super::columns::{Column, Field, Table, advice_to_map_as_other, unmapped_columns};
 use super::due;
 use super::settings::Settings;
 use crate::message::Message;
@@ -26,7 +26,12 @@ const OFFSET_HEADER_WORDS: [&str; 9] =
 
 /// Fails if an unmapped column names another time zone than the one in which its row would be read. `date_field` is the
 /// field that holds the dates.
-pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &Settings) -> Result<(), Message> {
+pub fn check_time_zone_columns(
+    table: &Table,
+    rows: &[&Row],
+    date_field: Field,
+    settings: &Settings,
+) -> Result<(), Message> {
     if table.columns.for_field(Field::Zone).is_some() {
         return Ok(());
     }
@@ -36,7 +41,7 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
     let has_own_zone = |row: &Row| {
         let date_cell =
             table.columns.for_field(date_field).map(|column| row.cell(column.index)).filter(|text| !text.is_empty());
-        let text = normalize_ascii(date_cell.or(settings.default_due()).unwrap_or_default());
+        let text = fold_lookalikes_and_trim(date_cell.or(settings.default_due()).unwrap_or_default());
         input::time::parse_human_timestamp(&text).is_some() || due::split_zone(&text).is_some()
     };
     for column in unmapped_columns(table) {
@@ -65,9 +70,9 @@ pub fn check_zones(table: &Table, rows: &[&Row], date_field: Field, settings: &S
             let text = truncate_to_width(row.cell(column.index), 40);
             let fix = match iana_name(&text) {
                 None => message!("write names such as America/New_York and ", "America/New_York 같은 이름으로 고치고 "),
-                Some(_) => Message::verbatim(""),
+                Some(_) => Message::for_all_audiences(""),
             };
-            let alternative = advice_to_map_as_plain_data(header);
+            let alternative = advice_to_map_as_other(header);
             // The brackets list the nested messages. The texts are for the CLI, the English console and the Korean
             // console.
             return Err(message!(

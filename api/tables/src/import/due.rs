@@ -1,7 +1,7 @@
 //! Computes the due time of a row from its date, time and zone.
 
 use input::date_formats::{DateOrder, Error};
-use input::text::normalize_ascii;
+use input::text::fold_lookalikes_and_trim;
 use jiff::civil::{Date, DateTime};
 use jiff::tz::{AmbiguousOffset, TimeZone};
 use jiff::{SignedDuration, Timestamp, Zoned};
@@ -39,20 +39,21 @@ enum Ambiguity {
 impl DueTime {
     /// Reads the due time of a row. Errors are recorded in `cells`.
     pub(super) fn read(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, settings: &Settings) -> Option<DueTime> {
-        let zone = parse_zone(cells.read_field(Field::Zone));
+        let zone = parse_zone(cells.read_field_or_default(Field::Zone));
         let expected = message!("a time zone such as Asia/Seoul", "Asia/Seoul 같은 시간대 이름을 입력하세요.");
-        cells.require(zone.is_some(), Field::Zone, expected);
+        cells.reject_unless(zone.is_some(), Field::Zone, expected);
         // A "time" column may hold the date as well.
-        let field = if cells.read_field(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
-            Field::Time
-        } else {
-            Field::Due
-        };
-        let text = super::lunar::to_solar(cells, lunar_columns, field)?;
+        let field =
+            if cells.read_field_or_default(Field::Due).is_empty() && cells.columns.for_field(Field::Due).is_none() {
+                Field::TimeOfDay
+            } else {
+                Field::Due
+            };
+        let text = super::lunar::read_as_solar_text(cells, lunar_columns, field)?;
         // Only a time with an offset from UTC is a timestamp. Local times are handled below.
         if let Some(moment) = input::time::parse_human_timestamp(&text) {
-            let has_single_time = field == Field::Time || cells.read_field(Field::Time).is_empty();
-            cells.require(has_single_time, Field::Time, expected_single_time());
+            let has_single_time = field == Field::TimeOfDay || cells.read_field_or_default(Field::TimeOfDay).is_empty();
+            cells.reject_unless(has_single_time, Field::TimeOfDay, expected_single_time());
             // In `22:00-06:00`, the offset looks like the end of a range, because it has the same form as the time.
             let range_ends = text.split_once(' ').and_then(|(_, time)| time.split_once('-'));
             let ambiguity =
@@ -71,7 +72,7 @@ impl DueTime {
             AmbiguousOffset::Unambiguous { .. } => None,
         };
         let moment = candidates.compatible().ok();
-        cells.require(
+        cells.reject_unless(
             moment.is_some(),
             field,
             message!("a day within the next ten years", "10년 이내의 날짜를 입력하세요."),
@@ -154,7 +155,7 @@ pub fn ambiguity_warnings<'a>(rows: impl Iterator<Item = (u32, &'a DueTime)> + C
 
 /// Parses the name of a time zone. Common names for Korean time, such as KST, are accepted too.
 pub fn parse_zone(text: &str) -> Option<TimeZone> {
-    let name = normalize_ascii(text);
+    let name = fold_lookalikes_and_trim(text);
     let is_korean = ["kst", "seoul", "서울", "한국"].contains(&name.to_lowercase().as_str());
     // Most words are not zone names. This check avoids a file lookup for them.
     let may_be_name = name.starts_with(|c: char| c.is_ascii_alphabetic()) && name.len() > 2;
@@ -196,18 +197,18 @@ fn read_date_and_time(
     };
     let (day, mut time) =
         cell::parse_date_and_time(text, order).map_err(|error| cells.reject(field, expected(error))).ok()?;
-    if field != Field::Time && cells.columns.for_field(Field::Time).is_some() {
-        let text = cells.read_field(Field::Time);
+    if field != Field::TimeOfDay && cells.columns.for_field(Field::TimeOfDay).is_some() {
+        let text = cells.read_field_or_default(Field::TimeOfDay);
         // A missing time must not become midnight.
         if !text.is_empty() || time.or(default_time).is_none() {
             let time_from_column = cell::parse_time_of_day(text);
-            cells.require(
+            cells.reject_unless(
                 time_from_column.is_some(),
-                Field::Time,
+                Field::TimeOfDay,
                 message!("a time such as 09:30", "09:30 형식의 시각을 입력하세요."),
             );
             let agrees = time.is_none_or(|time| time.is_zero() || Some(time) == time_from_column);
-            cells.require(agrees, Field::Time, expected_single_time());
+            cells.reject_unless(agrees, Field::TimeOfDay, expected_single_time());
             time = Some(time_from_column?);
         }
     }

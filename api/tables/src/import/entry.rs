@@ -6,7 +6,7 @@ use crate::message::Message;
 
 /// The result of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Outcome {
+pub enum RowOutcome {
     /// The row is valid, and has not been sent yet.
     Ready,
     Scheduled,
@@ -29,44 +29,44 @@ pub enum Outcome {
     NotSent,
 }
 
-impl Outcome {
+impl RowOutcome {
     pub fn as_str(self) -> &'static str {
         match self {
-            Outcome::Ready => "ready",
-            Outcome::Scheduled => "scheduled",
-            Outcome::GiftReserved => "reserved",
-            Outcome::AlreadyExists => "existing",
-            Outcome::CancelledEarlier => "cancelled",
-            Outcome::AbortedEarlier => "aborted",
-            Outcome::PaymentPending => "pending",
-            Outcome::GiftFailed => "failed",
-            Outcome::Invalid => "wrong",
-            Outcome::Rejected => "refused",
-            Outcome::Unknown => "unknown",
-            Outcome::NotSent => "not sent",
+            RowOutcome::Ready => "ready",
+            RowOutcome::Scheduled => "scheduled",
+            RowOutcome::GiftReserved => "reserved",
+            RowOutcome::AlreadyExists => "existing",
+            RowOutcome::CancelledEarlier => "cancelled",
+            RowOutcome::AbortedEarlier => "aborted",
+            RowOutcome::PaymentPending => "pending",
+            RowOutcome::GiftFailed => "failed",
+            RowOutcome::Invalid => "wrong",
+            RowOutcome::Rejected => "refused",
+            RowOutcome::Unknown => "unknown",
+            RowOutcome::NotSent => "not sent",
         }
     }
 
     pub fn is_ready_or_imported(self) -> bool {
-        matches!(self, Outcome::Ready | Outcome::Scheduled | Outcome::GiftReserved | Outcome::AlreadyExists)
+        matches!(self, RowOutcome::Ready | RowOutcome::Scheduled | RowOutcome::GiftReserved | RowOutcome::AlreadyExists)
     }
 }
 
 /// An outcome, with its reason or the state of the existing item.
-pub type RowResult = (Outcome, String);
+pub type RowResult = (RowOutcome, String);
 
 /// A row of the file, with its outcome so far.
 #[derive(Clone)]
-pub struct ReportEntry {
+pub struct RowReportEntry {
     pub row_number: u32,
     pub id: String,
     pub due: Option<DueTime>,
-    pub outcome: Outcome,
+    pub outcome: RowOutcome,
     /// The reason for the outcome, or the state of the existing item.
     pub detail: String,
 }
 
-impl ReportEntry {
+impl RowReportEntry {
     pub fn set_result(&mut self, (outcome, detail): RowResult) {
         self.outcome = outcome;
         self.detail = detail;
@@ -74,34 +74,34 @@ impl ReportEntry {
 }
 
 /// Returns the indexes of the rows that are ready to be sent.
-pub fn ready_indexes(entries: &[ReportEntry]) -> Vec<usize> {
-    (0..entries.len()).filter(|index| entries[*index].outcome == Outcome::Ready).collect()
+pub fn ready_indexes(entries: &[RowReportEntry]) -> Vec<usize> {
+    (0..entries.len()).filter(|index| entries[*index].outcome == RowOutcome::Ready).collect()
 }
 
 /// Gives the rows at these indexes the same result.
-pub fn set_results(entries: &mut [ReportEntry], indexes: &[usize], outcome: Outcome, detail: &str) {
+pub fn set_results(entries: &mut [RowReportEntry], indexes: &[usize], outcome: RowOutcome, detail: &str) {
     indexes.iter().for_each(|index| entries[*index].set_result((outcome, detail.to_owned())));
 }
 
 /// Returns the warnings about the due times of the rows that are ready.
-pub fn time_warnings(entries: &[ReportEntry]) -> Vec<Message> {
-    let ready = entries.iter().filter(|entry| entry.outcome == Outcome::Ready);
+pub fn ambiguous_time_warnings(entries: &[RowReportEntry]) -> Vec<Message> {
+    let ready = entries.iter().filter(|entry| entry.outcome == RowOutcome::Ready);
     due::ambiguity_warnings(ready.filter_map(|entry| Some((entry.row_number, entry.due.as_ref()?))))
 }
 
 /// Returns the result of each row as a CSV file.
-pub fn to_csv(entries: &[ReportEntry]) -> std::io::Result<Vec<u8>> {
-    to_translated_csv(entries, ["row", "id", "result", "due", "detail"], Outcome::as_str)
+pub fn to_csv(entries: &[RowReportEntry]) -> std::io::Result<Vec<u8>> {
+    to_translated_csv(entries, ["row", "id", "result", "due", "detail"], RowOutcome::as_str)
 }
 
 /// Works like [`to_csv`], with other names for the columns and the outcomes.
 pub fn to_translated_csv(
-    entries: &[ReportEntry],
+    entries: &[RowReportEntry],
     header: [&str; 5],
-    outcome_name: impl Fn(Outcome) -> &'static str,
+    outcome_name: impl Fn(RowOutcome) -> &'static str,
 ) -> std::io::Result<Vec<u8>> {
     let header = header.map(str::to_owned);
-    let cells = |entry: &ReportEntry| {
+    let cells = |entry: &RowReportEntry| {
         let due = entry.due.as_ref().map(ToString::to_string).unwrap_or_default();
         [
             entry.row_number.to_string(),

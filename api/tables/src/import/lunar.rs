@@ -1,9 +1,9 @@
 //! Converts the lunar dates of a file.
 
 use input::lunar_formats::{self, Error};
-use input::text::normalize_ascii;
+use input::text::fold_lookalikes_and_trim;
 
-use super::columns::{Field, Table, advice_to_map_as_plain_data};
+use super::columns::{Field, Table, advice_to_map_as_other};
 use super::row_cells::RowCells;
 use crate::message::Message;
 use crate::spreadsheet::LunarColumns;
@@ -17,7 +17,7 @@ pub fn find_marker_columns(
 ) -> Result<LunarColumns, Message> {
     LunarColumns::find(table, field, user_mapped_indexes).map_err(|error| {
         let header = &error.header;
-let advice = advice_to_map_as_plain_data(&error.header);
+let advice = advice_to_map_as_other(&error.header);
 let cause = error.message();
         if error.needs_confirmation {
             message!(
@@ -37,8 +37,8 @@ let cause = error.message();
 /// Returns the text of a date cell, with a lunar date replaced by its solar date. A date can be marked as lunar in its
 /// own cell, in the header of its column, or in a separate marker column. Records an error and returns `None` if the
 /// lunar date is invalid.
-pub fn to_solar(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: Field) -> Option<String> {
-    let date_text = cells.read_field(field);
+pub fn read_as_solar_text(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: Field) -> Option<String> {
+    let date_text = cells.read_field_or_default(field);
     // The prefix marks the date as lunar for the parser, or is empty.
     let (prefix, text) = match cells
         .columns
@@ -54,8 +54,8 @@ pub fn to_solar(cells: &mut RowCells<'_>, lunar_columns: &LunarColumns, field: F
         Some((column, _)) if lunar_formats::is_lunar_header(&column.header) => ("lunar ", date_text),
         _ => ("", date_text),
     };
-    let text = format!("{prefix}{}", normalize_ascii(text));
-    let expected = match lunar_formats::to_solar(&text) {
+    let text = format!("{prefix}{}", fold_lookalikes_and_trim(text));
+    let expected = match lunar_formats::to_solar_if_marked_lunar(&text) {
         Ok(solar) => return Some(solar.unwrap_or(text)),
         Err(Error::Unreadable(_)) => message!(
             "a lunar date with its year, such as 음력 2027-08-15",

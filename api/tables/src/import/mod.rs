@@ -1,7 +1,7 @@
 //! The import of a spreadsheet, for the CLI and the console. It has three steps:
 //!
-//! 1. [`ImportTable`] reads the file with the user's [`Settings`], and returns an [`entry::ReportEntry`] and a request
-//!    for each row.
+//! 1. [`ImportTable`] reads the file with the user's [`Settings`], and returns an [`entry::RowReportEntry`] and a
+//!    request for each row.
 //! 2. The caller compares the requests with the cluster's data. Each caller has its own rules for that: only the
 //!    console restarts cancelled triggers, and only the CLI imports gifts.
 //! 3. [`sending`] sends the rows that are still ready.

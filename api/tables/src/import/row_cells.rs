@@ -1,12 +1,12 @@
 //! Reads the values of one row. Errors are recorded instead of returned, so that all errors of a row are reported
 //! together.
 
-use input::text::{normalize_ascii, normalize_line};
+use input::text::{fold_lookalikes_and_trim, normalize_single_line};
 
 use super::columns::{Column, Columns, Field};
 use super::settings::Settings;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::cell::{self, expand_scientific_notation, has_lost_digits};
+use crate::spreadsheet::cell::{self, expand_scientific_notation, is_lossy_scientific_notation};
 use crate::spreadsheet::{Field as _, Row};
 use crate::text::truncate_to_width;
 
@@ -48,13 +48,13 @@ impl<'a> RowCells<'a> {
 
     /// Records that a field does not hold the expected value. In English, `expected` continues the word "expected".
     pub fn reject(&mut self, field: Field, expected: Message) {
-        let text = self.read_field(field);
+        let text = self.read_field_or_default(field);
         let name = self.columns.for_field(field).map_or(field.name(), |column| &column.header);
         self.record_error(name, &unexpected_value(&expected, text));
     }
 
     /// Rejects the field, unless `is_valid`.
-    pub fn require(&mut self, is_valid: bool, field: Field, expected: Message) {
+    pub fn reject_unless(&mut self, is_valid: bool, field: Field, expected: Message) {
         if !is_valid {
             self.reject(field, expected);
         }
@@ -66,14 +66,14 @@ impl<'a> RowCells<'a> {
         let text = self.row.cell(column.index);
         if let Some(defect) = cell::bad_value_error(text) {
             self.record_error(&column.header, &defect);
-        } else if has_lost_digits(text) {
+        } else if is_lossy_scientific_notation(text) {
             self.record_error(&column.header, &unexpected_value(&cell::expected_all_digits(), text));
         }
         text
     }
 
     /// Returns the text of a field, or else its default from the settings.
-    pub fn read_field(&mut self, field: Field) -> &'a str {
+    pub fn read_field_or_default(&mut self, field: Field) -> &'a str {
         let cell_text =
             self.columns.for_field(field).map(|column| self.read_column(column)).filter(|text| !text.is_empty());
         cell_text.or_else(|| self.settings.defaults.get(&field).map(String::as_str)).unwrap_or_default()
@@ -81,7 +81,8 @@ impl<'a> RowCells<'a> {
 
     /// Reads an id or key of 1 to `length_max` printable ASCII characters.
     pub fn read_identifier(&mut self, field: Field, length_max: usize) -> String {
-        let identifier = expand_scientific_notation(&normalize_ascii(self.read_field(field))).into_owned();
+        let identifier =
+            expand_scientific_notation(&fold_lookalikes_and_trim(self.read_field_or_default(field))).into_owned();
         if !(1..=length_max).contains(&identifier.len()) || !identifier.bytes().all(|byte| byte.is_ascii_graphic()) {
             let expected = message!(
                 "1 to {length_max} ASCII characters without blanks",
@@ -94,7 +95,7 @@ impl<'a> RowCells<'a> {
 
     /// Reads a text of at most `chars_max` characters, normalized by `normalize`.
     pub fn read_limited_text(&mut self, field: Field, chars_max: usize, normalize: fn(&str) -> String) -> String {
-        let text = normalize(self.read_field(field));
+        let text = normalize(self.read_field_or_default(field));
         if input::text::grapheme_count(&text) > chars_max {
             self.reject(field, message!("at most {chars_max} characters", "{chars_max}자 이내로 입력하세요."));
         }
@@ -103,12 +104,12 @@ impl<'a> RowCells<'a> {
 
     /// Reads a person's name as a single line.
     pub fn read_person_name(&mut self, field: Field) -> String {
-        self.read_limited_text(field, 60, normalize_line)
+        self.read_limited_text(field, 60, normalize_single_line)
     }
 
     /// Reads a phone number and returns it in E.164 form. An empty cell gives an empty text.
     pub fn read_phone(&mut self, field: Field) -> String {
-        let text = expand_scientific_notation(self.read_field(field));
+        let text = expand_scientific_notation(self.read_field_or_default(field));
         // +8210 begins a Korean mobile number, which has 8 more digits.
         let is_complete_number = |phone: &String| match phone.strip_prefix("+8210") {
             Some(rest) => rest.len() == 8,
@@ -119,7 +120,7 @@ impl<'a> RowCells<'a> {
             "a phone number such as 010-1234-5678 or +821012345678",
             "010-1234-5678 또는 +821012345678 형식의 전화번호를 입력하세요.",
         );
-        self.require(phone.is_some(), field, expected);
+        self.reject_unless(phone.is_some(), field, expected);
         phone.unwrap_or_default()
     }
 
@@ -130,10 +131,10 @@ impl<'a> RowCells<'a> {
             email.is_empty()
                 || has_host && email.bytes().all(|byte| byte.is_ascii_graphic() && !b"<>,;".contains(&byte))
         };
-        let email = input::contact::normalize_email(self.read_field(field)).filter(is_address);
+        let email = input::contact::normalize_email(self.read_field_or_default(field)).filter(is_address);
         let expected =
             message!("an address such as kim@example.com", "kim@example.com 형식의 이메일 주소를 입력하세요.");
-        self.require(email.is_some(), field, expected);
+        self.reject_unless(email.is_some(), field, expected);
         email.unwrap_or_default()
     }
 }

@@ -1,6 +1,6 @@
 //! The loop that sends the rows of an import in batches, and records the result of each.
 
-use super::entry::{ReportEntry, RowResult};
+use super::entry::{RowReportEntry, RowResult};
 
 /// The calls that send rows: over the network for the CLI, and in process for the console.
 pub trait BatchSender {
@@ -9,13 +9,13 @@ pub trait BatchSender {
     const BATCH_ROWS: usize;
 
     /// Sends the rows at these indexes, and returns their results in the same order. Fails if it could not begin.
-    fn send(&mut self, entries: &[ReportEntry], batch: &[usize]) -> impl Future<Output = BatchResults<Self::Error>>;
+    fn send(&mut self, entries: &[RowReportEntry], batch: &[usize]) -> impl Future<Output = BatchResults<Self::Error>>;
 
     /// Returns the result of a row whose call failed.
     fn handle_error(&mut self, error: &Self::Error) -> RowResult;
 
     /// Returns whether the remaining rows would fail too, for example because the cluster does not answer.
-    fn is_fatal(error: &Self::Error) -> bool;
+    fn should_stop_import(error: &Self::Error) -> bool;
 }
 
 pub type BatchResults<E> = Result<Vec<Result<RowResult, E>>, E>;
@@ -24,7 +24,7 @@ pub type BatchResults<E> = Result<Vec<Result<RowResult, E>>, E>;
 /// error. The entries of later batches stay as they are.
 pub async fn send_rows<S: BatchSender>(
     sender: &mut S,
-    entries: &mut [ReportEntry],
+    entries: &mut [RowReportEntry],
     indexes: &[usize],
 ) -> Result<(), S::Error> {
     for batch in indexes.chunks(S::BATCH_ROWS) {
@@ -32,7 +32,7 @@ pub async fn send_rows<S: BatchSender>(
         for (index, result) in batch.iter().zip(&results) {
             entries[*index].set_result(result.as_ref().map_or_else(|error| sender.handle_error(error), Clone::clone));
         }
-        if let Some(error) = results.into_iter().filter_map(Result::err).find(S::is_fatal) {
+        if let Some(error) = results.into_iter().filter_map(Result::err).find(S::should_stop_import) {
             return Err(error);
         }
     }
@@ -45,25 +45,25 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
-    use crate::import::entry::Outcome::{self, NotSent, Rejected, Scheduled, Unknown};
+    use crate::import::entry::RowOutcome::{self, NotSent, Rejected, Scheduled, Unknown};
 
     /// Has the outcome of each row. All but `Scheduled` are errors, and `Unknown` is fatal.
-    struct ScriptedSender([Outcome; 5]);
+    struct ScriptedSender([RowOutcome; 5]);
 
     impl BatchSender for ScriptedSender {
-        type Error = Outcome;
+        type Error = RowOutcome;
         const BATCH_ROWS: usize = 2;
 
-        async fn send(&mut self, _: &[ReportEntry], batch: &[usize]) -> BatchResults<Outcome> {
+        async fn send(&mut self, _: &[RowReportEntry], batch: &[usize]) -> BatchResults<RowOutcome> {
             let result = |outcome| if outcome == Scheduled { Ok((outcome, String::new())) } else { Err(outcome) };
             Ok(batch.iter().map(|index| result(self.0[*index])).collect())
         }
 
-        fn handle_error(&mut self, error: &Outcome) -> RowResult {
+        fn handle_error(&mut self, error: &RowOutcome) -> RowResult {
             (*error, String::new())
         }
 
-        fn is_fatal(error: &Outcome) -> bool {
+        fn should_stop_import(error: &RowOutcome) -> bool {
             *error == Unknown
         }
     }
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn only_a_fatal_error_stops_the_import_and_its_batch_is_recorded() {
         let mut sender = ScriptedSender([Rejected, Scheduled, Unknown, Scheduled, Scheduled]);
-        let entry = |row| ReportEntry {
+        let entry = |row| RowReportEntry {
             row_number: row,
             id: String::new(),
             due: None,

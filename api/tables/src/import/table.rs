@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::columns::{Column, Columns, Field, MAPPING_ONLY_FIELDS, Table, unmapped_columns};
 use super::due::DueTime;
-use super::entry::{Outcome, ReportEntry};
+use super::entry::{RowOutcome, RowReportEntry};
 use super::row_cells::RowCells;
 use super::settings::Settings;
 use super::{date_parts, lunar, time_column};
@@ -68,7 +68,7 @@ impl ImportTable {
         import.detected_time_header = time_column::detect_and_assign(&mut import.table, settings)?;
         // A lone "time" column holds the date as well.
         let has_due = import.table.columns.for_field(Field::Due).is_some() || settings.default_due().is_some();
-        let date_field = if has_due { Field::Due } else { Field::Time };
+        let date_field = if has_due { Field::Due } else { Field::TimeOfDay };
         if !lunar_indexes.is_empty() && import.table.columns.for_field(date_field).is_none() {
             return Err(import.missing_column_error(message!(
                 cli: "a column due, whose dates --column lunar= marks",
@@ -77,7 +77,7 @@ impl ImportTable {
             )));
         }
         import.lunar_columns = lunar::find_marker_columns(&import.table, date_field, &lunar_indexes)?;
-        import.conflict_warnings = time_column::check_conflicts(&import.table, date_field, settings)?;
+        import.conflict_warnings = time_column::check_conflicting_time_columns(&import.table, date_field, settings)?;
         Ok(import)
     }
 
@@ -85,7 +85,7 @@ impl ImportTable {
     fn check_layout(&self, read_options: &ReadOptions<Field>) -> Result<(), Message> {
         let columns = &self.table.columns;
         // A note in a header may name a time zone, as in "due (UTC)", so it must not be ignored silently.
-        for field in [Field::Due, Field::Time] {
+        for field in [Field::Due, Field::TimeOfDay] {
             if let Some(Column { header, has_bracketed_note: true, .. }) = columns.for_field(field) {
                 let name = field.name();
                 return Err(message!(
@@ -132,8 +132,10 @@ impl ImportTable {
             let indexes = indexes_by_header.remove(&normalize_header(header)).unwrap_or_default();
             let is_unmapped = || unmapped_columns(&self.table).any(|column| indexes.first() == Some(&column.index));
             match field {
-                Field::PlainData if !indexes.is_empty() => {
-                    indexes.into_iter().for_each(|index| self.table.columns.assign(index, Field::PlainData));
+                Field::NotPartOfDueDate if !indexes.is_empty() => {
+                    indexes
+                        .into_iter()
+                        .for_each(|index| self.table.columns.assign_field(index, Field::NotPartOfDueDate));
                 }
                 Field::LunarMarker if is_unmapped() => lunar_indexes.extend(indexes),
                 _ => {
@@ -149,7 +151,7 @@ impl ImportTable {
 
     /// Returns the headers of the columns that mark the due dates as lunar or solar.
     pub fn lunar_marker_headers(&self) -> Vec<&str> {
-        self.lunar_columns.headers()
+        self.lunar_columns.applied_marker_headers()
     }
 
     /// Returns an error message that names the missing column and lists the existing ones.
@@ -207,12 +209,12 @@ impl ImportTable {
         &self,
         kind: &mut K,
         settings: &Settings,
-    ) -> Result<(Vec<ReportEntry>, Vec<K::Request>), Message> {
+    ) -> Result<(Vec<RowReportEntry>, Vec<K::Request>), Message> {
         Ok(self.read_rows(kind, settings)?.unzip())
     }
 
     /// Returns only the entries, for a caller that cannot keep all requests in memory.
-    pub fn check_rows<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<ReportEntry>, Message> {
+    pub fn check_rows<K: RowKind>(&self, kind: &mut K, settings: &Settings) -> Result<Vec<RowReportEntry>, Message> {
         Ok(self.read_rows(kind, settings)?.map(|(entry, _)| entry).collect())
     }
 
@@ -222,7 +224,7 @@ impl ImportTable {
         kind: &mut K,
         settings: &Settings,
         index: usize,
-        entry: &ReportEntry,
+        entry: &RowReportEntry,
     ) -> K::Request {
         let mut cells = RowCells::new(&self.table.columns, &self.table.rows[index], settings);
         kind.build_request(&mut cells, &entry.id, entry.due.as_ref())
@@ -232,7 +234,7 @@ impl ImportTable {
     fn check_required_fields<K: RowKind>(&self, settings: &Settings) -> Result<(), Message> {
         let defaults = &settings.defaults;
         let is_given = |field: Field| self.table.columns.for_field(field).is_some() || defaults.contains_key(&field);
-        if !is_given(Field::Due) && !is_given(Field::Time) {
+        if !is_given(Field::Due) && !is_given(Field::TimeOfDay) {
             return Err(match date_parts::month_and_day_columns(&self.table) {
                 Some([Column { header: month, .. }, Column { header: day, .. }]) => message!(
                     "the date is split into columns such as {month:?} and {day:?}: join them in a column due, as in \
@@ -265,7 +267,7 @@ impl ImportTable {
         &self,
         kind: &mut K,
         settings: &Settings,
-    ) -> Result<impl Iterator<Item = (ReportEntry, K::Request)>, Message> {
+    ) -> Result<impl Iterator<Item = (RowReportEntry, K::Request)>, Message> {
         self.check_required_fields::<K>(settings)?;
         K::check_table(self)?;
         let mut rows_by_id = BTreeMap::new();
@@ -283,8 +285,8 @@ impl ImportTable {
             let request = kind.build_request(&mut cells, &id, due.as_ref());
             let defect = self.table.row_structure_error(row).map(|defect| defect.text(settings.audience).to_owned());
             let errors = defect.or(cells.into_error_text());
-            let outcome = if errors.is_some() { Outcome::Invalid } else { Outcome::Ready };
-            (ReportEntry { row_number: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
+            let outcome = if errors.is_some() { RowOutcome::Invalid } else { RowOutcome::Ready };
+            (RowReportEntry { row_number: row.number, id, due, outcome, detail: errors.unwrap_or_default() }, request)
         };
         Ok(self.table.rows.iter().map(read_row))
     }

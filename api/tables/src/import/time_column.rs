@@ -7,8 +7,8 @@
 
 use jiff::SignedDuration;
 
-use super::columns::{Column, Field, Table, advice_to_map_as_plain_data, unmapped_columns};
-use super::date_parts::check_zones;
+use super::columns::{Column, Field, Table, advice_to_map_as_other, unmapped_columns};
+use super::date_parts::check_time_zone_columns;
 use super::settings::Settings;
 use crate::message::Message;
 use crate::spreadsheet::{Row, cell, normalize_header};
@@ -24,7 +24,7 @@ const NOON: SignedDuration = SignedDuration::from_hours(12);
 /// Gives the field `time` to a column that clearly holds it, and returns its header. Fails if that is unclear.
 pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Option<String>, Message> {
     let index = |field| table.columns.for_field(field).map(|column| column.index);
-    let (date_index, time_index) = match (index(Field::Due), index(Field::Time)) {
+    let (date_index, time_index) = match (index(Field::Due), index(Field::TimeOfDay)) {
         // A lone "time" column holds the date as well.
         (None, Some(time_index)) if settings.default_due().is_none() => (Some(time_index), None),
         both => both,
@@ -35,9 +35,9 @@ pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Optio
         detected = find_time_column(table, &dates)?.map(|column| (column.index, column.header.clone()));
     }
     if let Some((index, _)) = &detected {
-        table.columns.assign(*index, Field::Time);
+        table.columns.assign_field(*index, Field::TimeOfDay);
         if let Some(date_index) = date_index {
-            table.columns.assign(date_index, Field::Due);
+            table.columns.assign_field(date_index, Field::Due);
         }
     }
     Ok(detected.map(|(_, header)| header))
@@ -45,15 +45,21 @@ pub fn detect_and_assign(table: &mut Table, settings: &Settings) -> Result<Optio
 
 /// Looks for other columns that contradict the due times in `date_field`. If a row's due cell has its own time, such a
 /// column is probably payload, and a warning is returned. Otherwise the file is rejected.
-pub fn check_conflicts(table: &Table, date_field: Field, settings: &Settings) -> Result<Vec<Message>, Message> {
+pub fn check_conflicting_time_columns(
+    table: &Table,
+    date_field: Field,
+    settings: &Settings,
+) -> Result<Vec<Message>, Message> {
     let index = |field| table.columns.for_field(field).map(|column| column.index);
     let dates = DateSource { column: index(date_field), settings };
-    let time_index = index(Field::Time).filter(|_| date_field != Field::Time);
+    let time_index = index(Field::TimeOfDay).filter(|_| date_field != Field::TimeOfDay);
     let has_own_time = |row: &&Row| !dates.lacks_time(row) && time_index.is_none_or(|index| row.cell(index).is_empty());
     let (rows_with_time, other_rows): (Vec<_>, Vec<_>) = table.rows.iter().partition(has_own_time);
     let conflicts = |rows: &[&Row]| {
-        let checks =
-            [check_am_pm_and_minutes(table, rows, &dates, time_index), check_zones(table, rows, date_field, settings)];
+        let checks = [
+            check_am_pm_and_minutes(table, rows, &dates, time_index),
+            check_time_zone_columns(table, rows, date_field, settings),
+        ];
         checks.into_iter().filter_map(Result::err)
     };
     match conflicts(&other_rows).next() {
@@ -120,7 +126,7 @@ fn find_time_column<'a>(table: &'a Table, dates: &DateSource<'_>) -> Result<Opti
             let text = row.cell(column.index);
             let fix = match cell::parse_time_of_day(text) {
                 None => message!("write times such as 18:30 and ", "값을 18:30 형식으로 고치고 "),
-                Some(_) => Message::verbatim(""),
+                Some(_) => Message::for_all_audiences(""),
             };
             // `[fix]` lists the nested messages. The texts are for the CLI, and for the console in English and Korean.
             return Err(message!(
@@ -201,7 +207,7 @@ fn check_am_pm_and_minutes(
             let number = row.number;
             let header = &column.header;
             let text = row.cell(column.index);
-            let alternative = advice_to_map_as_plain_data(header);
+            let alternative = advice_to_map_as_other(header);
             return Err(message!(
                 [problem, alternative]
                 "the time in row {number} {problem}, but {header:?} holds {text:?}: write times such as 18:30, \

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use input::text::{normalize_ascii, normalize_line, normalize_lines};
+use input::text::{fold_lookalikes_and_trim, normalize_multiline, normalize_single_line};
 use jiff::SignedDuration;
 use proto::v1::{ScheduleRequest, Trigger, TriggerState, When, when};
 
@@ -20,9 +20,9 @@ const PAYLOAD_BYTES_MAX: usize = 64 * 1024;
 /// More topics than this in one file suggest a wrong column.
 const TOPICS_WITHOUT_WARNING_MAX: usize = 128;
 /// The server's limit on the topics of a namespace.
-const TOPICS_MAX: usize = 1_024;
+const TOPICS_PER_NAMESPACE_MAX: usize = 1_024;
 /// The fields of the trigger itself. They are never collected into a JSON payload.
-const TRIGGER_FIELDS: [Field; 6] = [Field::Id, Field::Due, Field::Time, Field::Zone, Field::Topic, Field::Payload];
+const TRIGGER_FIELDS: [Field; 6] = [Field::Id, Field::Due, Field::TimeOfDay, Field::Zone, Field::Topic, Field::Payload];
 
 /// The options of an import of triggers.
 pub struct TriggerImport {
@@ -67,10 +67,10 @@ impl RowKind for TriggerImport {
         );
         if topic_count <= TOPICS_WITHOUT_WARNING_MAX {
             Ok(None)
-        } else if topic_count > TOPICS_MAX {
+        } else if topic_count > TOPICS_PER_NAMESPACE_MAX {
             Err(message!(
-                [finding, advice] "{finding}, but a namespace holds at most {TOPICS_MAX}: {advice}",
-                "{finding} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다. {advice}",
+                [finding, advice] "{finding}, but a namespace holds at most {TOPICS_PER_NAMESPACE_MAX}: {advice}",
+                "{finding} 토픽은 네임스페이스마다 {TOPICS_PER_NAMESPACE_MAX}개까지 만들 수 있습니다. {advice}",
             ))
         } else if !has_topic_header && rows_by_topic.values().filter(|count| **count == 1).count() > row_count / 2 {
             Err(message!(
@@ -82,14 +82,14 @@ impl RowKind for TriggerImport {
             ))
         } else {
             Ok(Some(message!(
-                [finding] "{finding}; a namespace holds at most {TOPICS_MAX}",
-                "{finding} 토픽은 네임스페이스마다 {TOPICS_MAX}개까지 만들 수 있습니다.",
+                [finding] "{finding}; a namespace holds at most {TOPICS_PER_NAMESPACE_MAX}",
+                "{finding} 토픽은 네임스페이스마다 {TOPICS_PER_NAMESPACE_MAX}개까지 만들 수 있습니다.",
             )))
         }
     }
 
     fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ScheduleRequest {
-        cells.require(
+        cells.reject_unless(
             id.len() <= 128 && !id.starts_with("bosingak."),
             Field::Id,
             message!(
@@ -97,20 +97,20 @@ impl RowKind for TriggerImport {
                 "ID는 접두사를 포함해 128자 이내여야 하고 bosingak.으로 시작할 수 없습니다.",
             ),
         );
-        let topic = normalize_ascii(cells.read_field(Field::Topic));
+        let topic = fold_lookalikes_and_trim(cells.read_field_or_default(Field::Topic));
         let has_valid_characters = topic.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
         let expected = message!(
             cli: "1 to 64 characters of [A-Za-z0-9._-]",
             "1 to 64 letters, digits, dots, hyphens or underscores",
             "토픽은 영문, 숫자, 마침표, 하이픈, 밑줄로 1~64자를 입력하세요.",
         );
-        cells.require(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
+        cells.reject_unless(has_valid_characters && (1..=64).contains(&topic.len()), Field::Topic, expected);
         let payload = match cells.columns.for_field(Field::Payload) {
-            Some(_) => normalize_lines(cells.read_field(Field::Payload)),
+            Some(_) => normalize_multiline(cells.read_field_or_default(Field::Payload)),
             None => json_payload(cells),
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
-        cells.require(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
+        cells.reject_unless(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
         let when = due.map(|due| due.local.clone().map_or_else(|| when::When::At(due.to_proto()), when::When::Local));
         let id = id.to_owned();
         let payload = payload.into();
@@ -164,12 +164,14 @@ fn json_payload(cells: &mut RowCells<'_>) -> String {
         let value = match column.field {
             Some(field @ (Field::Phone | Field::SenderPhone)) => cells.read_phone(field),
             Some(field @ (Field::Email | Field::SenderEmail)) => cells.read_email(field),
-            Some(field @ (Field::Name | Field::SenderName)) => normalize_line(cells.read_field(field)),
-            _ => normalize_lines(cells.read_column(column)),
+            Some(field @ (Field::Name | Field::SenderName)) => {
+                normalize_single_line(cells.read_field_or_default(field))
+            }
+            _ => normalize_multiline(cells.read_column(column)),
         };
         let name = column
             .field
-            .filter(|field| *field != Field::PlainData)
+            .filter(|field| *field != Field::NotPartOfDueDate)
             .map_or(column.header.as_str(), |field| field.name());
         if value.is_empty() {
             continue;

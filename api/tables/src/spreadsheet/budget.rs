@@ -1,8 +1,8 @@
 //! Limits the memory and the work for reading one file.
 //!
-//! A small workbook can unpack to gigabytes, or repeat one cell a million times. So the readers charge a [`Budget`] for
-//! what they keep, unpack and repeat. Work is counted instead of timed, so a file gives the same result on every
-//! machine.
+//! A small workbook can unpack to gigabytes, or repeat one cell a million times. So the readers charge a
+//! [`FileReadBudget`] for what they keep, unpack and repeat. Work is counted instead of timed, so a file gives the same
+//! result on every machine.
 
 use std::cell::Cell;
 
@@ -16,7 +16,7 @@ pub const BUFFERED_ITEM_BYTES_MAX: usize = 8 << 20;
 const MEMORY_MIB: usize = 256;
 
 /// The resources that a file has used so far. Each method fails with a message for the user once its limit is exceeded.
-pub struct Budget {
+pub struct FileReadBudget {
     /// The limit on memory. The other limits are multiples of it.
     memory_mib_max: usize,
     memory_bytes: Cell<usize>,
@@ -24,13 +24,18 @@ pub struct Budget {
     work: Cell<usize>,
 }
 
-impl Budget {
-    pub fn for_file(bytes: &[u8]) -> Budget {
-        Budget::with_memory_mib(MEMORY_MIB * bytes.len().div_ceil((FILE_MIB_MAX as usize) << 20).max(1))
+impl FileReadBudget {
+    pub fn for_file(bytes: &[u8]) -> FileReadBudget {
+        FileReadBudget::with_memory_mib(MEMORY_MIB * bytes.len().div_ceil((FILE_MIB_MAX as usize) << 20).max(1))
     }
 
-    pub fn with_memory_mib(mib: usize) -> Budget {
-        Budget { memory_mib_max: mib, memory_bytes: Cell::new(0), unpacked_bytes: Cell::new(0), work: Cell::new(0) }
+    pub fn with_memory_mib(mib: usize) -> FileReadBudget {
+        FileReadBudget {
+            memory_mib_max: mib,
+            memory_bytes: Cell::new(0),
+            unpacked_bytes: Cell::new(0),
+            work: Cell::new(0),
+        }
     }
 
     /// Counts memory that stays in use until it is released, or until the file has been read.
@@ -49,7 +54,7 @@ impl Budget {
     }
 
     /// Counts the uncompressed bytes that are parsed. Bytes that are read twice count twice.
-    pub fn charge_uncompressed_bytes(&self, bytes: usize) -> Result<(), Message> {
+    pub fn charge_unpacked_bytes(&self, bytes: usize) -> Result<(), Message> {
         add_within_limit(&self.unpacked_bytes, bytes, 2 * self.memory_mib_max).ok_or_else(|| self.too_large_unpacked())
     }
 
@@ -59,7 +64,7 @@ impl Budget {
     }
 
     /// Counts work that the unpacked size does not limit, such as repeating a cell. The unit is one byte of a cell.
-    pub fn charge_work(&self, work: usize) -> Result<(), Message> {
+    pub fn charge_cpu_work(&self, work: usize) -> Result<(), Message> {
         let mib = 3 * self.memory_mib_max;
         add_within_limit(&self.work, work, mib).ok_or_else(|| {
             message!(
@@ -96,7 +101,7 @@ impl Budget {
 
     /// Fails if the limit on unpacking or on work is exceeded. Unlike memory, neither is released with a sheet.
     pub fn check_work_left(&self) -> Result<(), Message> {
-        self.charge_uncompressed_bytes(0).and_then(|()| self.charge_work(0))
+        self.charge_unpacked_bytes(0).and_then(|()| self.charge_cpu_work(0))
     }
 
     fn too_large_unpacked(&self) -> Message {

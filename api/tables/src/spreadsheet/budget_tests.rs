@@ -3,7 +3,7 @@
 use fuzz::allocations::{self, Counted};
 use workbooks::{Costly, costly, large};
 
-use super::budget::{BUFFERED_ITEM_BYTES_MAX, Budget};
+use super::budget::{BUFFERED_ITEM_BYTES_MAX, FileReadBudget};
 use super::{Field, ReadOptions, Table};
 
 #[global_allocator]
@@ -22,7 +22,7 @@ impl Field for Id {
 fn check(files: &[Costly], formats: &[&str]) {
     let mut chosen = files.iter().filter(|file| formats.contains(&file.name.split(' ').next().expect("a format")));
     let read = |Costly { name, build, error }: &Costly| {
-        let (bytes, budget) = (build(MIB), Budget::with_memory_mib(MIB));
+        let (bytes, budget) = (build(MIB), FileReadBudget::with_memory_mib(MIB));
         let (table, peak) = allocations::peak_during(|| {
             Table::<Id>::from_bytes_with_budget(&bytes, &ReadOptions::for_sheet(None), &budget)
         });
@@ -74,7 +74,7 @@ fn a_dropped_sheet_returns_its_memory() {
     let table = Table::<Id>::from_bytes_with_budget(
         &ods::build(&[&other, &table]),
         &ReadOptions::for_sheet(None),
-        &Budget::with_memory_mib(1),
+        &FileReadBudget::with_memory_mib(1),
     );
     assert_eq!(table.map(|table| table.rows.len()), Ok(300));
 }

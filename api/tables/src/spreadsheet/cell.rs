@@ -3,16 +3,16 @@
 use std::borrow::Cow;
 
 use input::date_formats::{self, DateOrder, Error};
-use input::text::normalize_ascii;
+use input::text::fold_lookalikes_and_trim;
 use jiff::SignedDuration;
 use jiff::civil::Date;
 
 use crate::message::Message;
 
 /// The placeholder for a formula that was saved without its result.
-pub(super) const NOT_CALCULATED: &str = "#NOT-CALCULATED";
+pub(super) const UNCALCULATED_FORMULA_TEXT: &str = "#NOT-CALCULATED";
 /// The number of digits that a spreadsheet keeps of a number.
-pub(super) const DIGITS_KEPT: usize = 15;
+pub(super) const SPREADSHEET_PRECISION_DIGITS: usize = 15;
 /// The error values that spreadsheets show in a cell.
 #[rustfmt::skip]
 const ERRORS: &[&str] = &[
@@ -24,7 +24,7 @@ const ERRORS: &[&str] = &[
 pub(super) fn is_blank(cell: &str) -> bool {
     !cell.bytes().any(|byte| byte.is_ascii_graphic())
         && !cell.contains(|c| ('가'..='힣').contains(&c))
-        && normalize_ascii(cell).is_empty()
+        && fold_lookalikes_and_trim(cell).is_empty()
 }
 
 pub(super) fn is_digits(text: &str) -> bool {
@@ -37,7 +37,7 @@ pub fn bad_value_error(text: &str) -> Option<Message> {
     let is_error = ERRORS.contains(&text)
         || text.len() >= 5 && text.bytes().all(|byte| byte == b'#')
         || text.strip_prefix("Err:5").is_some_and(|code| code.len() == 2 && is_digits(code));
-    if text == NOT_CALCULATED {
+    if text == UNCALCULATED_FORMULA_TEXT {
         Some(message!(
             "the formula has no result: open the file in Excel and save it",
             "수식의 계산 결과가 저장되어 있지 않습니다. 파일을 Excel에서 열어 다시 저장하세요.",
@@ -57,7 +57,7 @@ pub fn bad_value_error(text: &str) -> Option<Message> {
     }
 }
 
-/// Returns the "expected …" part of the error for a number that [`has_lost_digits`].
+/// Returns the "expected …" part of the error for a number that [`is_lossy_scientific_notation`].
 pub(crate) fn expected_all_digits() -> Message {
     message!(
         "all digits (the spreadsheet rounded them: format the column as text)",
@@ -78,15 +78,15 @@ fn parse_scientific(text: &str) -> Option<(String, usize)> {
 }
 
 /// Returns whether a number in scientific notation lacks digits, as `8.80123E+15` does.
-pub fn has_lost_digits(text: &str) -> bool {
+pub fn is_lossy_scientific_notation(text: &str) -> bool {
     parse_scientific(text.trim_start_matches('-'))
-        .is_some_and(|(digits, integer_digits)| integer_digits > digits.len().min(DIGITS_KEPT))
+        .is_some_and(|(digits, integer_digits)| integer_digits > digits.len().min(SPREADSHEET_PRECISION_DIGITS))
 }
 
 /// Converts a whole number in scientific notation that has all its digits: `4.500E+03` becomes `4500`. Returns any
 /// other text unchanged.
 pub fn expand_scientific_notation(text: &str) -> Cow<'_, str> {
-    match parse_scientific(text).filter(|_| !has_lost_digits(text)) {
+    match parse_scientific(text).filter(|_| !is_lossy_scientific_notation(text)) {
         Some((digits, integer_digits)) if digits.bytes().skip(integer_digits).all(|byte| byte == b'0') => {
             digits[..integer_digits].to_owned().into()
         }
@@ -97,7 +97,7 @@ pub fn expand_scientific_notation(text: &str) -> Cow<'_, str> {
 /// Parses a date with an optional time of day. Accepts the forms of [`date_formats::parse_date_and_time`], and those
 /// that programs export: `20270301090000`, `20270301 0900` and `20270301T0900`.
 pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
-    let text = normalize_ascii(given);
+    let text = fold_lookalikes_and_trim(given);
     let text = expand_scientific_notation(&text);
     let split_after_date = || text.split_at_checked(8).filter(|(day, _)| is_digits(day));
     let compact = text.rsplit_once([' ', 'T', '_']).or_else(split_after_date);
@@ -114,7 +114,7 @@ pub fn parse_date_and_time(given: &str, order: Option<DateOrder>) -> Result<(Dat
 
 /// Parses a time of day. Accepts the forms of [`date_formats::parse_time_of_day`], and `0930` and `093000`.
 pub fn parse_time_of_day(given: &str) -> Option<SignedDuration> {
-    let text = normalize_ascii(given);
+    let text = fold_lookalikes_and_trim(given);
     date_formats::parse_time_of_day(&with_colons(&text).unwrap_or(text))
 }
 
@@ -146,7 +146,11 @@ mod tests {
             ("-8.80123E15", true, "-8.80123E15"),
             ("8.801234567890123E+15", true, "8.801234567890123E+15"),
         ] {
-            assert_eq!((has_lost_digits(text), &*expand_scientific_notation(text)), (rounded, digits), "{text}");
+            assert_eq!(
+                (is_lossy_scientific_notation(text), &*expand_scientific_notation(text)),
+                (rounded, digits),
+                "{text}"
+            );
         }
     }
 

@@ -39,7 +39,7 @@ impl<F> ReadOptions<F> {
 
 /// Normalizes a header: lower case, without spaces and punctuation.
 pub fn normalize_header(header: &str) -> String {
-    input::text::normalize_ascii(&input::text::to_nfc(header))
+    input::text::fold_lookalikes_and_trim(&input::text::to_nfc(header))
         .to_lowercase()
         .replace(|c: char| !c.is_alphanumeric(), "")
 }
@@ -67,7 +67,7 @@ impl<F: Field> FieldsByHeader<F> {
     }
 
     /// Returns the index of the first row with the most known fields, and the number of those fields.
-    pub fn find_header(&self, rows: &[Row]) -> (usize, usize) {
+    pub fn header_index_and_field_count(&self, rows: &[Row]) -> (usize, usize) {
         let count_fields =
             |row: &Row| row.filled_cells().filter_map(|cell| self.field(cell)).collect::<BTreeSet<_>>().len();
         rows.iter()
@@ -111,7 +111,7 @@ impl<F: Field> Columns<F> {
         for index in (0..width).filter(|index| !header.cell(*index).is_empty() || headerless_columns.contains(index)) {
             let has_header = !headerless_columns.contains(&index);
             let header = if has_header {
-                input::text::normalize_line(header.cell(index))
+                input::text::normalize_single_line(header.cell(index))
             } else {
                 format!("column {}", column_letters(index))
             };
@@ -175,7 +175,7 @@ impl<F: Field> Columns<F> {
     }
 
     /// Gives a field to the column with this index, for a caller that recognizes the column by its values.
-    pub fn assign(&mut self, index: usize, field: F) {
+    pub fn assign_field(&mut self, index: usize, field: F) {
         self.0.iter_mut().filter(|column| column.index == index).for_each(|column| column.field = Some(field));
     }
 }

@@ -6,7 +6,7 @@ use fuzz::Target;
 use workbooks::xlsx::Xlsx;
 use workbooks::{ods, xls, xlsb};
 
-use super::budget::Budget;
+use super::budget::FileReadBudget;
 use super::{Field, ReadOptions, Table};
 
 /// `input_count` is the number of generated inputs, and `allocated_bytes_max` is the allocation limit for each. The
@@ -52,7 +52,7 @@ fn read(input: &[u8]) -> bool {
         &build_file(input),
         // No sheet is selected by name.
         &ReadOptions::for_sheet(None),
-        &Budget::with_memory_mib(1),
+        &FileReadBudget::with_memory_mib(1),
     ) {
         Ok(table) => table,
         Err(error) => {

@@ -38,4 +38,4 @@ pub use budget::FILE_MIB_MAX;
 pub use columns::{Column, Columns, Field, ReadOptions, normalize_header};
 pub use lunar::{LunarColumns, MarkerError};
 pub use row::Row;
-pub use table::{Record, Table};
+pub use table::{RowByField, Table};

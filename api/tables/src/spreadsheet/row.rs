@@ -9,7 +9,7 @@ use super::cell::is_blank;
 use super::shared_texts::SharedTexts;
 
 /// The memory of a cell, without its text.
-pub const CELL_BYTES: usize = size_of::<Cell>();
+pub const CELL_OVERHEAD_BYTES: usize = size_of::<Cell>();
 
 /// A row that is not empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -41,7 +41,7 @@ struct Cell {
     length: u32,
 }
 
-/// The content of a cell: a text as [`trim_visible`] returns it, or the number of a shared text.
+/// The content of a cell: a text as [`trim_or_empty_if_invisible`] returns it, or the number of a shared text.
 #[derive(Clone, Copy)]
 pub enum CellContent<'a> {
     Inline(&'a str),
@@ -90,7 +90,7 @@ impl Row {
     /// Returns the bytes that the row has allocated.
     pub(super) fn allocated_bytes(&self) -> usize {
         self.inline_texts.capacity()
-            + self.cells.capacity() * CELL_BYTES
+            + self.cells.capacity() * CELL_OVERHEAD_BYTES
             + self.merged_columns.capacity() * size_of::<usize>()
     }
 
@@ -158,6 +158,6 @@ impl Row {
 }
 
 /// Trims a text. Returns an empty one if it has only invisible characters.
-pub fn trim_visible(text: &str) -> &str {
+pub fn trim_or_empty_if_invisible(text: &str) -> &str {
     if text.is_empty() || is_blank(text) { "" } else { text.trim() }
 }

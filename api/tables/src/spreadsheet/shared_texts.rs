@@ -1,7 +1,7 @@
 //! The texts that the cells of a workbook refer to by number. Each is stored once, however many cells use it.
 
-use super::budget::Budget;
-use super::row::trim_visible;
+use super::budget::FileReadBudget;
+use super::row::trim_or_empty_if_invisible;
 use crate::message::Message;
 
 /// Small blocks keep the memory close to the size of the texts. One buffer would double when it grows.
@@ -24,8 +24,8 @@ struct Block {
 
 impl SharedTexts {
     /// Adds the text with the next number. Fails with a message for the user if the file's memory budget is used up.
-    pub fn push(&mut self, text: &str, budget: &Budget) -> Result<(), Message> {
-        let text = trim_visible(text);
+    pub fn push(&mut self, text: &str, budget: &FileReadBudget) -> Result<(), Message> {
+        let text = trim_or_empty_if_invisible(text);
         budget.charge_memory(text.len() + size_of::<u32>())?;
         let has_room = |block: &&mut Block| block.text.len() + size_of_val(&block.ends[..]) + text.len() < BLOCK_BYTES;
         if let Some(block) = self.blocks.last_mut().filter(has_room) {
@@ -65,7 +65,7 @@ mod tests {
     fn texts_are_found_in_every_block() {
         let all: Vec<String> = (0..300).map(|number| "가".repeat(number * number % 1_009 * (number % 31))).collect();
         let mut texts = SharedTexts::default();
-        let budget = Budget::with_memory_mib(16);
+        let budget = FileReadBudget::with_memory_mib(16);
         assert_eq!(texts.get(0), None);
         all.iter().try_for_each(|text| texts.push(text, &budget)).expect("within the budget");
         assert!(texts.blocks.len() > 10);

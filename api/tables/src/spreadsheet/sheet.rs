@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::budget::{Budget, check_buffered_item_size};
-use super::row::{CELL_BYTES, CellContent, Row, trim_visible};
+use super::budget::{FileReadBudget, check_buffered_item_size};
+use super::row::{CELL_OVERHEAD_BYTES, CellContent, Row, trim_or_empty_if_invisible};
 use super::shared_texts::SharedTexts;
 use crate::message::Message;
 
@@ -38,7 +38,7 @@ pub struct Sheet<'a> {
     pub warnings: Vec<Message>,
     /// The reason why only a part of the sheet was read. It matters only if this sheet is the chosen one.
     pub error: Option<Message>,
-    pub budget: &'a Budget,
+    pub budget: &'a FileReadBudget,
     /// Scores the first [`HEADER_SEARCH_ROWS`] rows. If the score is 0, the rest of the sheet is not read.
     score_header: HeaderScorer<'a>,
     rows_max: usize,
@@ -51,7 +51,7 @@ pub struct Sheet<'a> {
 
 impl<'a> Sheet<'a> {
     /// `rows_max` is the limit on the rows below the header.
-    pub fn new(name: &str, rows_max: usize, score_header: HeaderScorer<'a>, budget: &'a Budget) -> Self {
+    pub fn new(name: &str, rows_max: usize, score_header: HeaderScorer<'a>, budget: &'a FileReadBudget) -> Self {
         Sheet {
             name: name.to_owned(),
             is_hidden: false,
@@ -72,7 +72,7 @@ impl<'a> Sheet<'a> {
 
     /// Adds a cell. Rows must arrive in order.
     pub fn put_cell(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
-        self.put_content(row, column, CellContent::Inline(trim_visible(text)))
+        self.put_content(row, column, CellContent::Inline(trim_or_empty_if_invisible(text)))
     }
 
     /// Adds a cell that refers to the text `number` in the workbook's table of shared strings.
@@ -94,7 +94,7 @@ impl<'a> Sheet<'a> {
         if self.rows.len() >= HEADER_SEARCH_ROWS + self.rows_max {
             return Err(too_many_rows(self.rows_max));
         }
-        self.charge_cell_bytes(row.text_bytes() + row.filled_columns().count() * CELL_BYTES)?;
+        self.charge_cell_bytes(row.text_bytes() + row.filled_columns().count() * CELL_OVERHEAD_BYTES)?;
         self.charge_memory(row.allocated_bytes())?;
         if let Some(last) = self.rows.len().checked_sub(1) {
             self.update_row(last, Row::shrink)?;
@@ -135,7 +135,7 @@ impl<'a> Sheet<'a> {
             let content = source.content(column as usize);
             let filled = (first + 1..end).try_for_each(|row_index| {
                 // `set_merged` searches the row's list of merged columns, so charge for that search too.
-                self.budget.charge_work(self.rows[row_index].merged_columns.len() / 4)?;
+                self.budget.charge_cpu_work(self.rows[row_index].merged_columns.len() / 4)?;
                 self.charge_cell(row_index, content)?;
                 self.update_row(row_index, |row| row.set_merged(column as u16, content))
             });
@@ -173,13 +173,13 @@ impl<'a> Sheet<'a> {
         let length = content.text().len();
         check_buffered_item_size(row.text_bytes() + length, "a row")
             .map_err(|error| error.with_row_number(row.number))?;
-        self.charge_cell_bytes(length + CELL_BYTES)
+        self.charge_cell_bytes(length + CELL_OVERHEAD_BYTES)
     }
 
     fn charge_cell_bytes(&mut self, bytes: usize) -> Result<(), Message> {
         self.total_cell_bytes += bytes;
         self.budget.check_sheet_size(self.total_cell_bytes)?;
-        self.budget.charge_work(bytes)
+        self.budget.charge_cpu_work(bytes)
     }
 
     /// Changes a row, and counts the difference in its memory.

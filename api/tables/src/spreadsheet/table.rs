@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
-use super::budget::Budget;
-use super::cell::{self, DIGITS_KEPT, is_digits};
+use super::budget::FileReadBudget;
+use super::cell::{self, SPREADSHEET_PRECISION_DIGITS, is_digits};
 use super::columns::{Column, Columns, Field, FieldsByHeader, ReadOptions, normalize_header};
 use super::formats;
 use super::row::Row;
@@ -30,16 +30,16 @@ pub struct Table<F> {
 impl<F: Field> Table<F> {
     /// Reads the content of a file. The format is detected from it.
     pub fn from_bytes(bytes: &[u8], read_options: &ReadOptions<F>) -> Result<Self, Message> {
-        Self::from_bytes_with_budget(bytes, read_options, &Budget::for_file(bytes))
+        Self::from_bytes_with_budget(bytes, read_options, &FileReadBudget::for_file(bytes))
     }
 
     pub(super) fn from_bytes_with_budget(
         bytes: &[u8],
         read_options: &ReadOptions<F>,
-        budget: &Budget,
+        budget: &FileReadBudget,
     ) -> Result<Self, Message> {
         let fields_by_header = FieldsByHeader::new(&read_options.column_mappings);
-        let count_known_headers = |rows: &[Row]| fields_by_header.find_header(rows).1;
+        let count_known_headers = |rows: &[Row]| fields_by_header.header_index_and_field_count(rows).1;
         let mut sheet = formats::read(bytes, read_options.sheet.as_deref(), F::ROWS_MAX, &count_known_headers, budget)?;
         let mut rows = take(&mut sheet.rows);
         let mut warnings = take(&mut sheet.warnings);
@@ -48,7 +48,7 @@ impl<F: Field> Table<F> {
             // The texts are for the CLI, for the console in English, and for the console in Korean.
             return Err(message!(cli: "it is empty", "the file is empty", "파일이 비어 있습니다."));
         }
-        let (header_index, _) = fields_by_header.find_header(&rows);
+        let (header_index, _) = fields_by_header.header_index_and_field_count(&rows);
         let mut rows_above: Vec<Row> = rows.drain(..=header_index).collect();
         let header = rows_above.pop().unwrap_or_default();
         if rows.len() > F::ROWS_MAX {
@@ -129,11 +129,14 @@ impl<F: Field> Table<F> {
     }
 
     /// Converts each row. Stops at the first row with a defect or an error, and names it.
-    pub fn parse_rows<T>(&self, mut read: impl FnMut(Record<'_, F>) -> Result<T, String>) -> Result<Vec<T>, String> {
+    pub fn parse_rows<T>(
+        &self,
+        mut read: impl FnMut(RowByField<'_, F>) -> Result<T, String>,
+    ) -> Result<Vec<T>, String> {
         let parse_row = |row: &Row| {
             let value = match self.row_structure_error(row) {
                 Some(defect) => Err(defect.into()),
-                None => read(Record { table: self, row }),
+                None => read(RowByField { table: self, row }),
             };
             value.map_err(|error| format!("row {}: {error}", row.number))
         };
@@ -188,19 +191,19 @@ impl<F: Field> Table<F> {
 }
 
 /// One row, whose values are read by field. Errors are for the CLI, and name the column.
-pub struct Record<'a, F> {
+pub struct RowByField<'a, F> {
     pub(super) table: &'a Table<F>,
     pub(super) row: &'a Row,
 }
 
-impl<'a, F: Field> Record<'a, F> {
+impl<'a, F: Field> RowByField<'a, F> {
     /// Returns the text of a field. It is empty if the table has no such column.
     pub fn text(&self, field: F) -> Result<&'a str, String> {
         let Some(column) = self.table.columns.for_field(field) else { return Ok("") };
         let text = self.row.cell(column.index);
         match cell::bad_value_error(text) {
             Some(defect) => Err(format!("{}: {}", column.header, defect.text(Audience::Cli))),
-            None if cell::has_lost_digits(text) => {
+            None if cell::is_lossy_scientific_notation(text) => {
                 Err(self.invalid_value_error(field, cell::expected_all_digits().text(Audience::Cli)))
             }
             None => Ok(text),
@@ -222,7 +225,7 @@ impl<'a, F: Field> Record<'a, F> {
     }
 
     /// Returns whether the value was copied from a merged cell that starts in an earlier row.
-    pub fn is_merged(&self, field: F) -> bool {
+    pub fn continues_merged_cell(&self, field: F) -> bool {
         self.table.columns.for_field(field).is_some_and(|column| self.row.merged_columns.contains(&column.index))
     }
 
@@ -261,13 +264,13 @@ fn charge_row_processing(
     rows: &[Row],
     cells_max: usize,
     ignored_count: usize,
-    budget: &Budget,
+    budget: &FileReadBudget,
 ) -> Result<(), Message> {
     let mut is_used = vec![false; rows.iter().map(Row::width).fold(header.width(), usize::max)];
     header.filled_columns().for_each(|index| is_used[index] = true);
     for index in rows.iter().flat_map(Row::filled_columns) {
         is_used[index] = true;
-        budget.charge_work(header.cell(index).len())?;
+        budget.charge_cpu_work(header.cell(index).len())?;
     }
     let column_count = is_used.iter().filter(|is_used| **is_used).count();
     if column_count * rows.len() > cells_max {
@@ -277,12 +280,16 @@ fn charge_row_processing(
         ));
     }
     // Each header is compared with each ignored name.
-    budget.charge_work(ignored_count * 8 * (header.text_bytes() + 64 * column_count))
+    budget.charge_cpu_work(ignored_count * 8 * (header.text_bytes() + 64 * column_count))
 }
 
 /// Returns whether a column has several numbers of more than 15 digits, and all have only zeros after the 15th.
 fn has_lost_last_digits<F>(column: &Column<F>, rows: &[Row]) -> bool {
-    let long_numbers =
-        || rows.iter().map(|row| row.cell(column.index)).filter(|cell| cell.len() > DIGITS_KEPT && is_digits(cell));
-    long_numbers().all(|cell| cell.bytes().skip(DIGITS_KEPT).all(|byte| byte == b'0')) && long_numbers().count() >= 3
+    let long_numbers = || {
+        rows.iter()
+            .map(|row| row.cell(column.index))
+            .filter(|cell| cell.len() > SPREADSHEET_PRECISION_DIGITS && is_digits(cell))
+    };
+    long_numbers().all(|cell| cell.bytes().skip(SPREADSHEET_PRECISION_DIGITS).all(|byte| byte == b'0'))
+        && long_numbers().count() >= 3
 }

@@ -53,7 +53,7 @@ fn is_quantity(text: &str) -> bool {
     let text = text.trim_start_matches(['총', ' ', '-', '₩', '\\', '(']).trim_end_matches([')', '%']);
     let (number, unit) = text.split_at(text.find(|c: char| !matches!(c, '0'..='9' | ',' | '.')).unwrap_or(text.len()));
     let is_code = number.starts_with('0') && number.len() > 1 && !number.starts_with("0.");
-    let is_scientific = cell::has_lost_digits(text) || cell::expand_scientific_notation(text) != text;
+    let is_scientific = cell::is_lossy_scientific_notation(text) || cell::expand_scientific_notation(text) != text;
     is_scientific
         || !is_code && number.matches('.').count() <= 1 && UNITS.contains(&unit.trim().to_lowercase().as_str())
 }

@@ -12,7 +12,7 @@ use crate::common::{Confirm, Context, money, paging, plural};
 const OMISSION_RULES: OmissionRules = OmissionRules {
     response_only_fields: &["version"],
     defaults: &[("validDays", "30"), ("codeForm", r#""CODE_FORM_BASE32""#), ("onSale", "true"), ("remindHour", "10")],
-    grouping_messages: &[],
+    messages_absent_if_empty: &[],
 };
 
 #[derive(Subcommand)]
@@ -93,7 +93,7 @@ pub async fn run(context: &mut Context, subcommand: ProductSubcommand) -> Result
             context.out.print_json_or_fields(&product, &detail_fields(&product))?;
         }
         ProductSubcommand::List { limit } => {
-            let request = ListProductsRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let request = ListProductsRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let products = context.client.list_all_products(request);
             paging::print_stream(&mut context.out, "products", products, limit, table).await?;
         }
@@ -105,21 +105,21 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
     let confirm = options.confirm;
     let get_request = GetProductRequest { id: options.id.clone(), ..Default::default() };
     let mut request = put_request(options);
-    let stored = omissions::stored_record(context.client.get_product(get_request).await)?;
+    let stored = omissions::none_if_read_rejected(context.client.get_product(get_request).await)?;
     let version = stored.as_ref().map_or(0, |stored| stored.version);
     let omitted = match stored.zip(request.product.as_ref()) {
         Some((stored, product)) => omitted_settings(stored, product)?,
         None => Vec::new(),
     };
     // The last argument tells the user how to keep the settings.
-    let dropped_settings = omissions::confirm_dropping(
+    let dropped_settings = omissions::confirm_dropping_if_interactive(
         confirm,
         context.out.format,
         &omitted,
         "the same with the options of these settings",
     )?;
     // A confirmation holds only for the version that was shown.
-    request.expected_version = dropped_settings.expected_version(request.expected_version, version);
+    request.expected_version = dropped_settings.version_to_require(request.expected_version, version);
     let product = context.client.put_product(request).await?;
     dropped_settings.warn(context.out.format);
     let id = escape_controls(&product.id);
@@ -145,7 +145,7 @@ fn omitted_settings(mut stored: Product, request: &Product) -> Result<Vec<Omissi
 type ReminderDays = Vec<u32>;
 
 fn parse_days(text: &str) -> Result<ReminderDays, &'static str> {
-    let text = input::text::normalize_ascii(text);
+    let text = input::text::fold_lookalikes_and_trim(text);
     let days = text.split([',', ' ']).filter(|day| !day.is_empty());
     days.map(|day| day.parse().map_err(|_| "expected numbers of days such as 3,1")).collect()
 }

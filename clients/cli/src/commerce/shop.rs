@@ -80,13 +80,13 @@ pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8
             print_shop(context, &details)?;
         }
         ShopSubcommand::List { limit } => {
-            let request = ListShopsRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let request = ListShopsRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let shops = context.client.list_all_shops(request);
             paging::print_stream(&mut context.out, "shops", shops, limit, table).await?;
         }
         ShopSubcommand::AddTerminal(key) => add_terminal(context, key).await?,
         ShopSubcommand::RevokeTerminal { key, confirm } => {
-            confirm.ask(&format!("revoking {}", key.describe()))?;
+            confirm.require_confirmation(&format!("revoking {}", key.describe()))?;
             let shop_id = key.shop.clone();
             let terminal_id = key.terminal.clone();
             let request = RevokeTerminalRequest { shop_id, terminal_id, ..Default::default() };
@@ -138,7 +138,7 @@ fn print_shop(context: &mut Context, details: &GetShopResponse) -> Result<(), Fa
     ] {
         context.out.write_line(&format!("{name:<12} {text}"))?;
     }
-    context.out.write_table_section(&terminal_table(&details.terminals))
+    context.out.append_table_unless_empty(&terminal_table(&details.terminals))
 }
 
 fn terminal_table(terminals: &[Terminal]) -> Table {

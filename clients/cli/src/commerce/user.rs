@@ -107,7 +107,7 @@ pub async fn run(context: &mut Context, subcommand: UserSubcommand) -> Result<u8
             print_user(context, client.send(request).await?.user)
         }
         UserSubcommand::Erase { user, reason, confirm } => {
-            confirm.ask("erasing a user")?;
+            confirm.require_confirmation("erasing a user")?;
             let erased =
                 client.send(v1::EraseUserRequest { namespace, user, reason: reason.unwrap_or_default() }).await?;
             print(

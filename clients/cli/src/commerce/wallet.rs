@@ -7,7 +7,7 @@ use proto::wallet::v1::{
 };
 
 use crate::common::failure::Failure;
-use crate::common::operation_id::{OperationId, warn_of_reused_id};
+use crate::common::operation_id::{RequestIdOption, warn_of_reused_id};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, money, paging, timestamp};
 
@@ -58,7 +58,7 @@ pub struct DebitOptions {
     #[arg(long, value_name = "NAME")]
     operator: Option<String>,
     #[command(flatten)]
-    id: OperationId,
+    id: RequestIdOption,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -98,14 +98,14 @@ pub async fn run(context: &mut Context, subcommand: WalletSubcommand) -> Result<
         &format!("{} has {}", escape_controls(&wallet.user_id), money::format_won(wallet.balance_won)),
     )?;
     if !context.out.is_json() {
-        context.out.write_table_section(&table(&wallet.movements))?;
+        context.out.append_table_unless_empty(&table(&wallet.movements))?;
     }
     Ok(0)
 }
 
 async fn debit(context: &mut Context, options: DebitOptions, is_payout: bool) -> Result<Option<Wallet>, Failure> {
     let DebitOptions { user: user_id, amount: amount_won, reason, operator, id, confirm } = options;
-    confirm.ask(&format!(
+    confirm.require_confirmation(&format!(
         "debiting {} from the wallet of {}",
         money::format_won(amount_won),
         escape_controls(&user_id)

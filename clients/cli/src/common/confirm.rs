@@ -22,7 +22,7 @@ impl Confirm {
     ///
     /// A terminal alone does not prove that, because a script inherits the terminal that started it. JSON output, a
     /// redirected stream, or running in the background (as under `timeout`) indicates a script.
-    pub fn is_interactive(self, format: Format) -> bool {
+    pub fn can_prompt_user(self, format: Format) -> bool {
         let is_in_background = rustix::termios::tcgetpgrp(std::io::stdin())
             .is_ok_and(|foreground| foreground != rustix::process::getpgrp());
         !self.is_preapproved()
@@ -39,7 +39,7 @@ impl Confirm {
 
     /// Asks for confirmation on a terminal, and fails if there is no terminal. `action` names the action, as in
     /// "removing node 3".
-    pub fn ask(self, action: &str) -> Result<(), Failure> {
+    pub fn require_confirmation(self, action: &str) -> Result<(), Failure> {
         if self.is_preapproved() {
             return Ok(());
         }

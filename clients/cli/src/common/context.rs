@@ -55,7 +55,7 @@ impl Context {
             .timeout(timeout)
             .attempt_timeout(attempt_timeout.min(timeout))
             .connect_lazy()
-            .map_err(|error| Failure::from(error).with_default_hint(hint))?;
+            .map_err(|error| Failure::from(error).with_hint_if_missing(hint))?;
         let addresses = global.address.clone().unwrap_or_else(|| client.endpoints().join(","));
         let long_timeout = global.timeout.unwrap_or(LONG_OPERATION_TIMEOUT);
         Ok(Context {
@@ -76,13 +76,13 @@ impl Context {
 
     /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may
     /// use the whole timeout, and the default timeout is replaced by [`LONG_OPERATION_TIMEOUT`].
-    pub fn long_running_client(&self) -> Client {
+    pub fn client_with_long_timeout(&self) -> Client {
         self.client.with_policy(Policy { total: self.long_timeout, attempt: self.long_timeout, ..self.client.policy() })
     }
 }
 
 fn read_api_key(path: &Path) -> Result<String, Failure> {
-    input::file::read_text(path).map(|text| input::text::normalize_ascii(&text)).map_err(|error| {
+    input::file::read_text(path).map(|text| input::text::fold_lookalikes_and_trim(&text)).map_err(|error| {
         let message = format!("{}: {error}", path.display());
         Failure::usage("--api-key-file", message, "bosingak api-key new orders --role service")
     })
@@ -100,7 +100,7 @@ mod tests {
         {
             let global = crate::common::option_names::parse_options::<GlobalOptions>(words);
             let Ok(context) = Context::new(&global, Output::new(global.output)) else { panic!("{words:?}") };
-            assert_eq!(context.long_running_client().policy().total, expected);
+            assert_eq!(context.client_with_long_timeout().policy().total, expected);
         }
     }
 }

@@ -19,7 +19,7 @@ pub const EXIT_NOT_FOUND: u8 = 3;
 /// The exit code for a conflict, or an object in the wrong state.
 pub const EXIT_CONFLICT: u8 = 4;
 /// The exit code for a partial success or an unhealthy cluster.
-pub const EXIT_PARTIAL: u8 = 5;
+pub const EXIT_PARTIAL_OR_UNHEALTHY: u8 = 5;
 /// The exit code for an unavailable cluster or a timeout.
 pub const EXIT_UNAVAILABLE: u8 = 6;
 /// The exit code for denied access.
@@ -59,7 +59,7 @@ impl Failure {
         let failure = Failure::error(format!("node {node} is not a member of the cluster"));
         Failure {
             exit_code: EXIT_UNAVAILABLE,
-            ..failure.with_default_hint("--address with the address of a running member")
+            ..failure.with_hint_if_missing("--address with the address of a running member")
         }
     }
 
@@ -74,7 +74,7 @@ impl Failure {
     }
 
     /// Sets the hint, unless there already is one.
-    pub fn with_default_hint(mut self, hint: impl Into<String>) -> Self {
+    pub fn with_hint_if_missing(mut self, hint: impl Into<String>) -> Self {
         self.hint.get_or_insert_with(|| hint.into());
         self
     }
@@ -290,7 +290,7 @@ mod tests {
     #[test]
     fn control_characters_are_escaped_and_lines_are_kept() {
         let mut stderr = Vec::new();
-        Failure::error("a\x1b[2J\nb").with_default_hint("c\rd").print(Format::Table, &mut stderr);
+        Failure::error("a\x1b[2J\nb").with_hint_if_missing("c\rd").print(Format::Table, &mut stderr);
         assert_eq!(String::from_utf8_lossy(&stderr), "error: a\\u{1b}[2J\nb\n  try: c\\rd\n");
     }
 }

@@ -22,7 +22,7 @@ pub struct OmissionRules {
     /// The values that an omitted field gets, in JSON, unless they are zero or empty.
     pub defaults: &'static [(&'static str, &'static str)],
     /// The messages that only group settings, so that an empty one means the same as none.
-    pub grouping_messages: &'static [&'static str],
+    pub messages_absent_if_empty: &'static [&'static str],
 }
 
 /// A setting that differs from its default in the stored record, but not in the request.
@@ -45,7 +45,7 @@ pub fn find_omissions<M: Name>(stored: &M, request: &M, rules: &OmissionRules) -
 }
 
 /// Returns the record that a put replaces. A rejected read is no error, because the put may still be accepted.
-pub fn stored_record<M>(result: Result<M, client::Error>) -> Result<Option<M>, Failure> {
+pub fn none_if_read_rejected<M>(result: Result<M, client::Error>) -> Result<Option<M>, Failure> {
     match result {
         Err(client::Error::Refused(_)) => Ok(None),
         result => Ok(Some(result?)),
@@ -56,26 +56,26 @@ pub fn stored_record<M>(result: Result<M, client::Error>) -> Result<Option<M>, F
 #[must_use = "call `warn` after the put"]
 pub struct DroppedSettings {
     warning: Option<String>,
-    pub is_confirmed: bool,
+    pub is_confirmed_at_prompt: bool,
 }
 
 /// Asks before a put drops these settings, if a person can answer. `hint` names the way to keep them.
-pub fn confirm_dropping(
-    confirm: Confirm,
+pub fn confirm_dropping_if_interactive(
+    yes_option: Confirm,
     format: Format,
     omitted: &[impl fmt::Display],
     hint: &str,
 ) -> Result<DroppedSettings, Failure> {
     if omitted.is_empty() {
-        return Ok(DroppedSettings { warning: None, is_confirmed: false });
+        return Ok(DroppedSettings { warning: None, is_confirmed_at_prompt: false });
     }
-    if !confirm.is_interactive(format) {
+    if !yes_option.can_prompt_user(format) {
         let warning = format!("left out, and so removed or reset: {}", join_with_commas(omitted));
-        return Ok(DroppedSettings { warning: Some(warning), is_confirmed: false });
+        return Ok(DroppedSettings { warning: Some(warning), is_confirmed_at_prompt: false });
     }
     let lines: String = omitted.iter().map(|setting| format!("  {setting}\n")).collect();
     match prompt_yes_or_no(&format!("This put leaves out settings, and so removes or resets them:\n{lines}"))? {
-        true => Ok(DroppedSettings { warning: None, is_confirmed: true }),
+        true => Ok(DroppedSettings { warning: None, is_confirmed_at_prompt: true }),
         false => Err(Failure::usage("put", "not confirmed, nothing was done", hint)),
     }
 }
@@ -83,8 +83,8 @@ pub fn confirm_dropping(
 impl DroppedSettings {
     /// Returns the version that the put must expect, or 0 for any version. `requested` is the user's `--expected`,
     /// which is 0 if not given. A confirmation holds only for the version that was shown.
-    pub fn expected_version(&self, requested: u64, shown: u64) -> u64 {
-        if self.is_confirmed && requested == 0 { shown } else { requested }
+    pub fn version_to_require(&self, requested: u64, shown: u64) -> u64 {
+        if self.is_confirmed_at_prompt && requested == 0 { shown } else { requested }
     }
 
     /// Prints the settings, unless the user has confirmed them.
@@ -126,7 +126,7 @@ impl OmissionRules {
             let old_value = old.get_field(&field);
             let new_value = new.get_field(&field);
             let is_nested = matches!(field.kind(), Kind::Message(nested) if nested.package_name() != "google.protobuf");
-            let compares_nested = is_nested && (new.has_field(&field) || self.grouping_messages.contains(&name));
+            let compares_nested = is_nested && (new.has_field(&field) || self.messages_absent_if_empty.contains(&name));
             if let Some((old, new)) = old_value.as_message().zip(new_value.as_message()).filter(|_| compares_nested) {
                 omissions.extend(self.compare(old, new, item, &format!("{path}."))?);
             } else if !items_with_ids(old, &field).is_empty() {
@@ -193,8 +193,9 @@ mod tests {
 
     #[test]
     fn a_confirmation_holds_only_for_the_version_that_was_shown() {
-        let expected =
-            |is_confirmed, requested| DroppedSettings { warning: None, is_confirmed }.expected_version(requested, 7);
+        let expected = |is_confirmed, requested| {
+            DroppedSettings { warning: None, is_confirmed_at_prompt: is_confirmed }.version_to_require(requested, 7)
+        };
         assert_eq!([expected(true, 0), expected(true, 3), expected(false, 0)], [7, 3, 0]);
     }
 }

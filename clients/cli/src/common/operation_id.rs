@@ -8,7 +8,7 @@ use crate::common::table::escape_controls;
 /// The option `--id`. It has no default, because only the operator knows whether a second command with the same amount
 /// is a retry or a new case.
 #[derive(clap::Args, Debug)]
-pub struct OperationId {
+pub struct RequestIdOption {
     /// Your id for this operation, such as a case number. A retry with the same id moves no more money.
     // An empty id is rejected: the client would replace it with a new one, and a retry would move the money again.
     #[arg(long = "id", alias = "request-id", value_name = "ID", value_parser = NonEmptyStringValueParser::new())]

@@ -108,7 +108,7 @@ impl Output {
     }
 
     /// Prints an empty line and a table, unless the table has no rows.
-    pub fn write_table_section(&mut self, table: &Table) -> Result<(), Failure> {
+    pub fn append_table_unless_empty(&mut self, table: &Table) -> Result<(), Failure> {
         if table.is_empty() { Ok(()) } else { self.write_line("").and_then(|()| self.write_table(table)) }
     }
 

@@ -8,13 +8,13 @@ use crate::common::output::{Output, print_note};
 use crate::common::table::Table;
 
 /// Returns the maximum number of items for a `--limit`.
-pub fn items_max(limit: usize) -> usize {
+pub fn unlimited_if_zero(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }
 
 /// Returns the page size for a `--limit`.
-pub fn page_size(limit: usize) -> u32 {
-    items_max(limit).min(1_000) as u32
+pub fn page_size_for_limit(limit: usize) -> u32 {
+    unlimited_if_zero(limit).min(1_000) as u32
 }
 
 /// Reads up to `limit` items, and returns them and whether there may be more. `fetch_page` takes a page size and a
@@ -23,11 +23,11 @@ pub async fn collect_pages<T>(
     limit: usize,
     mut fetch_page: impl AsyncFnMut(u32, String) -> Result<(Vec<T>, String), client::Error>,
 ) -> Result<(Vec<T>, bool), Failure> {
-    let limit = items_max(limit);
+    let limit = unlimited_if_zero(limit);
     let mut items = Vec::new();
     let mut token = String::new();
     loop {
-        let (mut page_items, next_token) = fetch_page(page_size(limit), token).await?;
+        let (mut page_items, next_token) = fetch_page(page_size_for_limit(limit), token).await?;
         items.append(&mut page_items);
         if items.len() >= limit || next_token.is_empty() {
             let has_more = items.len() > limit || !next_token.is_empty();
@@ -46,7 +46,7 @@ pub async fn print_stream<M: Name>(
     limit: usize,
     table: fn(&[M]) -> Table,
 ) -> Result<(), Failure> {
-    let items: Vec<M> = stream.take(items_max(limit).saturating_add(1)).try_collect().await?;
+    let items: Vec<M> = stream.take(unlimited_if_zero(limit).saturating_add(1)).try_collect().await?;
     print_up_to_limit(out, json_key, &items, limit, table)
 }
 
@@ -58,7 +58,7 @@ pub fn print_up_to_limit<M: Name>(
     limit: usize,
     table: fn(&[M]) -> Table,
 ) -> Result<(), Failure> {
-    let shown = items.len().min(items_max(limit));
+    let shown = items.len().min(unlimited_if_zero(limit));
     out.print_json_or_table(json_key, &items[..shown], table)?;
     note_if_truncated(out, shown < items.len());
     Ok(())

@@ -5,7 +5,7 @@ use unicode_width::UnicodeWidthStr;
 use crate::common::table::truncate_to_width;
 
 /// Breaks a text at its separators into lines of at most `columns`. A part that is wider than a line is cut.
-pub fn wrap(text: &str, separator: &str, columns: usize) -> Vec<String> {
+pub fn wrap_at_separator(text: &str, separator: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for part in text.split(separator) {
         match lines.last_mut() {
@@ -29,9 +29,9 @@ mod tests {
 
     #[test]
     fn text_breaks_at_separators() {
-        assert_eq!(wrap("one two three", " ", 7), ["one two", "three"]);
-        assert_eq!(wrap("a 1  b 2  c 3", "  ", 9), ["a 1  b 2", "c 3"]);
-        assert_eq!(wrap("보신각 abcdefgh", " ", 6), ["보신각", "abcde…"]);
+        assert_eq!(wrap_at_separator("one two three", " ", 7), ["one two", "three"]);
+        assert_eq!(wrap_at_separator("a 1  b 2  c 3", "  ", 9), ["a 1  b 2", "c 3"]);
+        assert_eq!(wrap_at_separator("보신각 abcdefgh", " ", 6), ["보신각", "abcde…"]);
     }
 
     #[test]

@@ -14,8 +14,8 @@ const ZONE_VARIABLE: &str = "BOSINGAK_TIME_ZONE";
 static ZONE: OnceLock<jiff::tz::TimeZone> = OnceLock::new();
 
 /// Reads the time zone of text output from the environment. JSON stays in UTC.
-pub fn init_zone_from_env(is_json: bool) -> Result<(), Failure> {
-    let name = input::text::normalize_ascii(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
+pub fn init_display_zone_from_env(is_json: bool) -> Result<(), Failure> {
+    let name = input::text::fold_lookalikes_and_trim(&std::env::var(ZONE_VARIABLE).unwrap_or_default());
     if !name.is_empty() && !is_json {
         let unknown = || {
             Failure::usage(ZONE_VARIABLE, format!("unknown time zone {name:?}"), format!("{ZONE_VARIABLE}=Asia/Seoul"))

@@ -45,7 +45,7 @@ impl WhenOptions {
     /// Returns the due time for the protocol, or `None` if neither option was given.
     pub fn due_time(&self) -> Result<Option<When>, Failure> {
         let when = match (&self.at, self.after) {
-            (Some(text), _) => parse_at(text)?,
+            (Some(text), _) => parse_at_option(text)?,
             (None, Some(after)) => when::When::After(duration::to_proto(after)),
             (None, None) => return Ok(None),
         };
@@ -83,7 +83,7 @@ impl WhenOptions {
 }
 
 /// Parses the value of `--at`.
-pub fn parse_at(text: &str) -> Result<when::When, Failure> {
+pub fn parse_at_option(text: &str) -> Result<when::When, Failure> {
     parse_with_zone("--at", text)
 }
 
@@ -146,7 +146,7 @@ fn parse_local(argument: &str, text: &str) -> Result<(String, String), Failure> 
 /// Converts a lunar date to a solar local time, and returns it with the zone that follows it, which may be empty.
 /// Returns `None` if the text is not marked as lunar.
 fn parse_lunar(argument: &str, text: &str) -> Result<Option<(String, String)>, Failure> {
-    let text = input::text::normalize_ascii(text);
+    let text = input::text::fold_lookalikes_and_trim(text);
     let is_zone = |word: &str| word.starts_with(|c: char| c.is_ascii_alphabetic());
     let last_word = text.rsplit_once([' ', '[']).filter(|(_, word)| is_zone(word));
     // The last word may also belong to the time, as PM does.
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     fn parse_local(text: &str) -> (String, String) {
-        match parse_at(text) {
+        match parse_at_option(text) {
             Ok(when::When::Local(local)) => (local.date_time, local.time_zone),
             other => panic!("{text}: {other:?}"),
         }
@@ -203,7 +203,7 @@ mod tests {
             "2027-02-14T00:00+09:00",
             "2027-02-13T14:59:59.999001Z",
         ] {
-            let Ok(when::When::At(moment)) = parse_at(text) else { panic!("{text}") };
+            let Ok(when::When::At(moment)) = parse_at_option(text) else { panic!("{text}") };
             assert_eq!((moment.seconds, moment.nanos), (1_802_530_800, 0), "{text}");
         }
     }
@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn errors_name_the_missing_part() {
-        let error = parse_at("2027-02-14T00:00").expect_err("no zone").to_json();
+        let error = parse_at_option("2027-02-14T00:00").expect_err("no zone").to_json();
         assert!(error["message"].as_str().is_some_and(|text| text.contains("names no time zone")));
         assert!(error["try"].as_str().is_some_and(|text| text.contains("2027-02-14T00:00 Asia/Seoul")));
         for text in [
@@ -232,7 +232,7 @@ mod tests {
             "2027-02-14 오전 9시",
             "2027-02-14 9:30",
         ] {
-            assert!(parse_at(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
+            assert!(parse_at_option(text).expect_err(text).message().contains("a day such as 2027-02-14"), "{text}");
         }
     }
 }

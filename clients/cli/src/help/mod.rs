@@ -15,7 +15,7 @@ use clap::{Command, CommandFactory};
 use crate::args::Args;
 
 /// The top-level commands by subject, in the order of the help.
-const GROUPS: &[(&str, &[&str])] = &[
+const COMMAND_NAMES_BY_HEADING: &[(&str, &[&str])] = &[
     (
         "Scheduling",
         &[
@@ -86,7 +86,7 @@ fn top_level_template(root: &Command) -> String {
     let literal = root.get_styles().get_literal();
     let width = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
     let mut text = String::from("{about-with-newline}\n{usage-heading} {usage}\n");
-    for (title, names) in GROUPS {
+    for (title, names) in COMMAND_NAMES_BY_HEADING {
         text += &format!("\n{heading}{title}:{heading:#}\n");
         for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
             let name = command.get_name();

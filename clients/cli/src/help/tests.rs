@@ -59,7 +59,7 @@ fn every_command_shows_an_example() {
 fn every_top_level_command_is_in_one_group() {
     let root = command_with_help();
     let mut defined: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
-    let mut grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+    let mut grouped: Vec<&str> = COMMAND_NAMES_BY_HEADING.iter().flat_map(|(_, names)| names.iter().copied()).collect();
     defined.sort_unstable();
     grouped.sort_unstable();
     assert_eq!(grouped, defined, "update GROUPS in src/help/mod.rs");

@@ -12,7 +12,7 @@ use proto::v1::LocalTime;
 use tables::import::RowKind;
 use tables::import::columns::{Column, Field};
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, RowResult};
+use tables::import::entry::{RowOutcome, RowResult};
 use tables::import::row_cells::RowCells;
 use tables::message::Message;
 use tables::spreadsheet::cell::expand_scientific_notation;
@@ -35,14 +35,18 @@ impl RowKind for GiftImport {
     const REQUIRED_FIELDS: &'static [Field] = &[Field::Product, Field::Sender, Field::PaymentKey];
 
     fn is_request_column(column: &Column) -> bool {
-        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::PlainData))
+        !matches!(column.field, None | Some(Field::Topic | Field::Payload | Field::NotPartOfDueDate))
     }
 
     fn build_request(&mut self, cells: &mut RowCells<'_>, id: &str, due: Option<&DueTime>) -> ReserveRequest {
         let is_valid_id =
             id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
         // The message is the "expected" part of the error.
-        cells.require(is_valid_id, Field::Id, Message::verbatim("at most 64 characters of [A-Za-z0-9_-]"));
+        cells.reject_unless(
+            is_valid_id,
+            Field::Id,
+            Message::for_all_audiences("at most 64 characters of [A-Za-z0-9_-]"),
+        );
         let sender = Party {
             id: cells.read_identifier(Field::Sender, 64),
             name: cells.read_person_name(Field::SenderName),
@@ -60,20 +64,24 @@ impl RowKind for GiftImport {
         };
         // If a recipient has no address, the gift's secret URL goes to the sender to forward. In a spreadsheet, a
         // missing address is most likely a mistake.
-        let has_address = !recipient.phone.is_empty() || !cells.read_field(Field::Email).is_empty();
-        cells.require(has_address, Field::Phone, Message::verbatim("a phone number, or an e-mail address beside it"));
+        let has_address = !recipient.phone.is_empty() || !cells.read_field_or_default(Field::Email).is_empty();
+        cells.reject_unless(
+            has_address,
+            Field::Phone,
+            Message::for_all_audiences("a phone number, or an e-mail address beside it"),
+        );
         let payment_key = cells.read_identifier(Field::PaymentKey, 200);
-        cells.require(
+        cells.reject_unless(
             self.payment_keys.insert(payment_key.clone()),
             Field::PaymentKey,
-            Message::verbatim("a payment that no other row has"),
+            Message::for_all_audiences("a payment that no other row has"),
         );
-        let amount = cells.read_field(Field::Amount);
+        let amount = cells.read_field_or_default(Field::Amount);
         let amount_won = input::number::parse_won(&expand_scientific_notation(amount)).unwrap_or(0);
-        cells.require(
+        cells.reject_unless(
             amount.is_empty() || amount_won > 0,
             Field::Amount,
-            Message::verbatim("whole won, such as 4500 or 4,500"),
+            Message::for_all_audiences("whole won, such as 4500 or 4,500"),
         );
         // Leave the zone out, so that the send time follows a later change of the recipient's zone.
         let local = |local| send_time::When::Local(LocalTime { time_zone: String::new(), ..local });
@@ -83,7 +91,7 @@ impl RowKind for GiftImport {
             product_id: cells.read_identifier(Field::Product, 128),
             sender: Some(sender),
             recipient: Some(recipient),
-            message: cells.read_limited_text(Field::Message, 500, input::text::normalize_lines),
+            message: cells.read_limited_text(Field::Message, 500, input::text::normalize_multiline),
             send: Some(SendTime { when }),
             payment: Some(PaymentRequest { payment_key, amount_won, ..PaymentRequest::default() }),
             ..ReserveRequest::default()
@@ -113,11 +121,13 @@ impl ImportTarget for GiftImport {
             (gift.message == request.message, "message"),
         ];
         let difference = comparisons.iter().find(|(is_same, _)| !is_same);
-        Ok(difference
-            .map_or_else(|| row_result(&gift, Outcome::AlreadyExists), |(_, field)| id_conflict_result(field, "gift")))
+        Ok(difference.map_or_else(
+            || row_result(&gift, RowOutcome::AlreadyExists),
+            |(_, field)| id_conflict_result(field, "gift"),
+        ))
     }
 
-    async fn prepare_new_request(
+    async fn complete_request_or_return_rejection(
         &mut self,
         client: &Client,
         request: &mut ReserveRequest,
@@ -152,7 +162,7 @@ impl ImportTarget for GiftImport {
         let responses =
             futures::future::join_all(requests.into_iter().map(|request| client.reserve_gift(request))).await;
         let to_result = |response: ReserveResponse| {
-            let (outcome, note) = row_result(&response.gift.unwrap_or_default(), Outcome::GiftReserved);
+            let (outcome, note) = row_result(&response.gift.unwrap_or_default(), RowOutcome::GiftReserved);
             (outcome, response.warnings.into_iter().next().unwrap_or(note))
         };
         responses.into_iter().map(|response| response.map(to_result)).collect()
@@ -160,24 +170,24 @@ impl ImportTarget for GiftImport {
 }
 
 /// Returns the result of a row whose gift exists. `if_paid` applies unless it is pending, cancelled or failed.
-fn row_result(gift: &Gift, if_paid: Outcome) -> RowResult {
+fn row_result(gift: &Gift, if_paid: RowOutcome) -> RowResult {
     // After the refund, only the gift's events show why it ended.
     let has_been = |state| gift.state() == state || gift.events.iter().any(|event| event.state() == state);
     match gift.state() {
-        GiftState::PendingPayment => (Outcome::PaymentPending, "the payment is not decided yet".to_owned()),
+        GiftState::PendingPayment => (RowOutcome::PaymentPending, "the payment is not decided yet".to_owned()),
         _ if has_been(GiftState::Cancelled) => cancelled_result(),
-        _ if has_been(GiftState::Failed) => (Outcome::GiftFailed, gift.trouble.clone()),
-        _ if if_paid == Outcome::AlreadyExists => (if_paid, crate::commerce::gift::show::state_name(gift)),
+        _ if has_been(GiftState::Failed) => (RowOutcome::GiftFailed, gift.trouble.clone()),
+        _ if if_paid == RowOutcome::AlreadyExists => (if_paid, crate::commerce::gift::show::state_name(gift)),
         _ => (if_paid, String::new()),
     }
 }
 
 fn read_language(cells: &mut RowCells<'_>) -> String {
-    match input::contact::language_code(cells.read_field(Field::Language)).as_str() {
+    match input::contact::language_code(cells.read_field_or_default(Field::Language)).as_str() {
         "" | "ko" | "korean" | "한국어" => "ko".to_owned(),
         "en" | "english" | "영어" => "en".to_owned(),
         _ => {
-            cells.reject(Field::Language, Message::verbatim("ko or en"));
+            cells.reject(Field::Language, Message::for_all_audiences("ko or en"));
             String::new()
         }
     }

@@ -19,7 +19,9 @@ use jiff::{SignedDuration, Timestamp};
 use proto::v1::{BulkAction, BulkChange, PreviewBulkRequest, TriggerFilter};
 use tables::import::columns::Field;
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_results, time_warnings};
+use tables::import::entry::{
+    RowOutcome, RowReportEntry, RowResult, ambiguous_time_warnings, ready_indexes, set_results,
+};
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::TriggerImport;
 use tables::import::{ImportTable, RowKind};
@@ -28,7 +30,9 @@ use tables::message::{Audience, Message};
 pub use options::ImportOptions;
 
 use crate::common::Context;
-use crate::common::failure::{EXIT_DENIED, EXIT_PARTIAL, EXIT_UNAVAILABLE, EXIT_USAGE, Failure, none_if_not_found};
+use crate::common::failure::{
+    EXIT_DENIED, EXIT_PARTIAL_OR_UNHEALTHY, EXIT_UNAVAILABLE, EXIT_USAGE, Failure, none_if_not_found,
+};
 use crate::common::output::{Format, print_note, warn};
 use crate::common::table::escape_controls;
 
@@ -46,7 +50,7 @@ trait ImportTarget: RowKind {
     -> Result<RowResult, Error>;
 
     /// Completes a request whose id is unused. Returns the reason why it cannot be sent, or `None` if it can.
-    async fn prepare_new_request(
+    async fn complete_request_or_return_rejection(
         &mut self,
         client: &Client,
         request: &mut Self::Request,
@@ -59,7 +63,7 @@ trait ImportTarget: RowKind {
     }
 
     /// Returns a warning about the results, if one is needed.
-    fn results_warning(_: &[ReportEntry]) -> Option<String> {
+    fn results_warning(_: &[RowReportEntry]) -> Option<String> {
         None
     }
 
@@ -75,7 +79,7 @@ pub async fn run(context: &mut Context, options: ImportOptions) -> Result<u8, Fa
         import(context, &options, &spreadsheet, TriggerImport { labels, allow_past: options.allow_past }).await
     } else if options.product.is_none() && !has_column(Field::Product) {
         let expected = "a column topic or --topic for triggers, or product or --product for gifts";
-        Err(file_error(&options, spreadsheet.missing_column_error(Message::verbatim(expected)).into()))
+        Err(file_error(&options, spreadsheet.missing_column_error(Message::for_all_audiences(expected)).into()))
     } else if options.allow_past || !options.labels.is_empty() {
         // The arguments are the wrong options, the message, and a hint on what to try.
         Err(Failure::usage("--label, --allow-past", "are for triggers, and the rows are gifts", "without them"))
@@ -100,22 +104,22 @@ async fn import<K: ImportTarget>(
     let (mut entries, mut requests) = entries.map_err(|error| file_error(options, error.into()))?;
     print_column_notes::<K>(spreadsheet, format);
     check_against_cluster(&context.client, &mut kind, &mut entries, &mut requests).await?;
-    time_warnings(&entries).iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
+    ambiguous_time_warnings(&entries).iter().for_each(|warning| warn(format, warning.text(Audience::Cli)));
 
-    let save = |entries: &[ReportEntry]| {
+    let save = |entries: &[RowReportEntry]| {
         result_file.as_deref().map_or(Ok(()), |path| report::write_result_file(path, entries))
     };
-    let is_blocked_by_errors = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == Outcome::Invalid);
+    let is_blocked_by_errors = !options.skip_wrong && entries.iter().any(|entry| entry.outcome == RowOutcome::Invalid);
     let ready = ready_indexes(&entries);
     let mut send_result = Ok(());
     if !options.dry_run {
         if !is_blocked_by_errors {
             // Save the rows as unknown first, so that the result file is correct if this process is killed.
-            set_results(&mut entries, &ready, Outcome::Unknown, "import the file again");
+            set_results(&mut entries, &ready, RowOutcome::Unknown, "import the file again");
             save(&entries)?;
         }
         // Each row counts as not sent, without a detail text, until it gets its result.
-        set_results(&mut entries, &ready, Outcome::NotSent, "");
+        set_results(&mut entries, &ready, RowOutcome::NotSent, "");
         if !is_blocked_by_errors {
             let mut sender =
                 ClientSender::<K> { client: &context.client, requests, sent_count: 0, ready_count: ready.len() };
@@ -136,7 +140,7 @@ async fn import<K: ImportTarget>(
     Ok(match entries.iter().all(|entry| entry.outcome.is_ready_or_imported()) {
         true => 0,
         false if is_blocked_by_errors => EXIT_USAGE,
-        false => EXIT_PARTIAL,
+        false => EXIT_PARTIAL_OR_UNHEALTHY,
     })
 }
 
@@ -162,11 +166,11 @@ fn print_column_notes<K: ImportTarget>(spreadsheet: &ImportTable, format: Format
 async fn check_against_cluster<K: ImportTarget>(
     client: &Client,
     kind: &mut K,
-    entries: &mut [ReportEntry],
+    entries: &mut [RowReportEntry],
     requests: &mut [K::Request],
 ) -> Result<(), Failure> {
     let now = latest_known_time(client).await?;
-    let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == Outcome::Ready);
+    let ready = entries.iter_mut().zip(requests).filter(|(entry, _)| entry.outcome == RowOutcome::Ready);
     let ready = ready.filter_map(|(entry, request)| Some((entry.due.clone()?, entry, request)));
     let lookups = ready.map(|(due, entry, request)| async move {
         (K::compare_with_existing(client, request, &due).await, due, entry, request)
@@ -190,12 +194,14 @@ async fn check_against_cluster<K: ImportTarget>(
                 denial_by_topic.insert(topic.to_owned(), response.ok().flatten());
             }
             if let Some(Some(reason)) = denial_by_topic.get(topic) {
-                entry.set_result((Outcome::Invalid, reason.clone()));
+                entry.set_result((RowOutcome::Invalid, reason.clone()));
                 continue;
             }
         }
-        if let Some(error) = kind.prepare_new_request(client, request, due.timestamp().duration_since(now)).await? {
-            entry.set_result((Outcome::Invalid, error));
+        if let Some(error) =
+            kind.complete_request_or_return_rejection(client, request, due.timestamp().duration_since(now)).await?
+        {
+            entry.set_result((RowOutcome::Invalid, error));
         }
     }
     Ok(())
@@ -238,7 +244,7 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
     type Error = Error;
     const BATCH_ROWS: usize = K::BATCH_ROWS;
 
-    async fn send(&mut self, _: &[ReportEntry], batch: &[usize]) -> BatchResults<Error> {
+    async fn send(&mut self, _: &[RowReportEntry], batch: &[usize]) -> BatchResults<Error> {
         let shows_progress = std::io::stderr().is_terminal();
         if shows_progress {
             eprint!("{} of {} sent\r", self.sent_count, self.ready_count);
@@ -254,14 +260,14 @@ impl<K: ImportTarget> BatchSender for ClientSender<'_, K> {
     fn handle_error(&mut self, error: &Error) -> RowResult {
         // `repeat` classifies an error by whether a retry is safe.
         let outcome = match error.repeat() {
-            Repeat::Never => Outcome::Rejected,
-            Repeat::NotExecuted => Outcome::NotSent,
-            _ => Outcome::Unknown,
+            Repeat::Never => RowOutcome::Rejected,
+            Repeat::NotExecuted => RowOutcome::NotSent,
+            _ => RowOutcome::Unknown,
         };
         (outcome, error.to_string())
     }
 
-    fn is_fatal(error: &Error) -> bool {
+    fn should_stop_import(error: &Error) -> bool {
         matches!(Failure::from(error.clone()).exit_code(), EXIT_UNAVAILABLE | EXIT_DENIED)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
-use tables::import::entry::{Outcome, ReportEntry, to_csv};
+use tables::import::entry::{RowOutcome, RowReportEntry, to_csv};
 
 use crate::common::failure::Failure;
 use crate::common::output::Output;
@@ -13,20 +13,20 @@ use crate::common::table::escape_controls;
 /// The maximum number of problem rows that are printed.
 const PROBLEM_ROWS_SHOWN_MAX: usize = 20;
 
-pub fn write_result_file(path: &Path, entries: &[ReportEntry]) -> Result<(), Failure> {
+pub fn write_result_file(path: &Path, entries: &[RowReportEntry]) -> Result<(), Failure> {
     std::fs::write(path, to_csv(entries)?).map_err(|error| {
         let hint = "close it if a spreadsheet has it open, or name another with --result FILE";
-        Failure::error(format!("cannot write {}: {error}", path.display())).with_default_hint(hint)
+        Failure::error(format!("cannot write {}: {error}", path.display())).with_hint_if_missing(hint)
     })
 }
 
 /// Prints the results. `kind` names the imported items, and `file` is the result file, if one was written.
-pub fn print(out: &mut Output, kind: &str, entries: &[ReportEntry], file: Option<&Path>) -> Result<(), Failure> {
-    let mut counts = BTreeMap::<Outcome, usize>::new();
+pub fn print(out: &mut Output, kind: &str, entries: &[RowReportEntry], file: Option<&Path>) -> Result<(), Failure> {
+    let mut counts = BTreeMap::<RowOutcome, usize>::new();
     entries.iter().for_each(|entry| *counts.entry(entry.outcome).or_default() += 1);
     if out.is_json() {
         let counts: BTreeMap<_, _> = counts.iter().map(|(outcome, count)| (outcome.as_str(), count)).collect();
-        let row = |entry: &ReportEntry| {
+        let row = |entry: &RowReportEntry| {
             let result = entry.outcome.as_str();
             let due = entry.due.as_ref().map(|due| due.timestamp().to_string());
             json!({ "row": entry.row_number, "id": entry.id, "result": result, "due": due, "detail": entry.detail })

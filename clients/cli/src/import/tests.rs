@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use tables::import::entry::time_warnings;
+use tables::import::entry::ambiguous_time_warnings;
 use tables::import::triggers::TriggerImport;
 
 use super::options::ImportOptions;
@@ -255,7 +255,7 @@ fn a_time_that_the_file_does_not_determine_causes_a_warning() {
         let list = tables::import::ImportTable::read(file.as_bytes(), &settings).expect("a table");
         let entries = list.check_rows(&mut TriggerImport { labels: BTreeMap::new(), allow_past: false }, &settings);
         let rows = |warning: String| warning.split_once(": ").expect("rows").1.to_owned();
-        Vec::from_iter(time_warnings(&entries.expect("rows")).into_iter().map(String::from).map(rows))
+        Vec::from_iter(ambiguous_time_warnings(&entries.expect("rows")).into_iter().map(String::from).map(rows))
     };
     let changed = ["4 (2030-03-10 03:30 EDT)", "5 (2030-11-03 01:30 EDT)", "7 (2030-02-14 23:00 EST)"];
     assert_eq!(warnings(&[]), ["2", changed[0], changed[1], changed[2]]);

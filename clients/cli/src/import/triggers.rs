@@ -4,7 +4,7 @@ use client::{Client, Error, Reason};
 use jiff::SignedDuration;
 use proto::v1::{GetRequest, ScheduleRequest, TriggerState};
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, ReportEntry, RowResult};
+use tables::import::entry::{RowOutcome, RowReportEntry, RowResult};
 use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
 
@@ -27,7 +27,7 @@ impl ImportTarget for TriggerImport {
                 if error.reason() == Some(&Reason::PermissionDenied)
                     && matches!(probe_topic_denial(client, &request.topic).await, Ok(None)) =>
             {
-                return Ok((Outcome::Invalid, format!("the key may not read a trigger with this id: {error}")));
+                return Ok((RowOutcome::Invalid, format!("the key may not read a trigger with this id: {error}")));
             }
             stored => stored?,
         };
@@ -41,7 +41,7 @@ impl ImportTarget for TriggerImport {
         Ok((outcome, cause))
     }
 
-    async fn prepare_new_request(
+    async fn complete_request_or_return_rejection(
         &mut self,
         _: &Client,
         _: &mut ScheduleRequest,
@@ -63,7 +63,7 @@ impl ImportTarget for TriggerImport {
             .collect()
     }
 
-    fn results_warning(entries: &[ReportEntry]) -> Option<String> {
+    fn results_warning(entries: &[RowReportEntry]) -> Option<String> {
         let ended =
             [TriggerState::Completed, TriggerState::DeadLettered, TriggerState::Cancelled, TriggerState::Aborted];
         let counts = ended.into_iter().filter_map(|state| {
@@ -86,7 +86,7 @@ impl ImportTarget for TriggerImport {
 fn result_after_scheduling(state: TriggerState) -> RowResult {
     match state {
         TriggerState::Cancelled | TriggerState::Aborted => result_for_existing(state),
-        _ => (Outcome::Scheduled, String::new()),
+        _ => (RowOutcome::Scheduled, String::new()),
     }
 }
 
@@ -94,10 +94,11 @@ fn result_after_scheduling(state: TriggerState) -> RowResult {
 fn result_for_existing(state: TriggerState) -> RowResult {
     match state {
         TriggerState::Cancelled => cancelled_result(),
-        TriggerState::Aborted => {
-            (Outcome::AbortedEarlier, "it was imported before and then aborted; another try needs a new id".to_owned())
-        }
-        state => (Outcome::AlreadyExists, state.as_str_name().trim_start_matches("TRIGGER_STATE_").to_owned()),
+        TriggerState::Aborted => (
+            RowOutcome::AbortedEarlier,
+            "it was imported before and then aborted; another try needs a new id".to_owned(),
+        ),
+        state => (RowOutcome::AlreadyExists, state.as_str_name().trim_start_matches("TRIGGER_STATE_").to_owned()),
     }
 }
 
@@ -109,7 +110,7 @@ mod tests {
     fn rows_whose_trigger_has_ended_cause_a_warning() {
         let entry = |state| {
             let (outcome, detail) = result_for_existing(state);
-            ReportEntry { row_number: 1, id: "x".into(), due: None, outcome, detail }
+            RowReportEntry { row_number: 1, id: "x".into(), due: None, outcome, detail }
         };
         assert!(!entry(TriggerState::Aborted).outcome.is_ready_or_imported());
         assert_eq!(TriggerImport::results_warning(&[TriggerState::Scheduled, TriggerState::Fired].map(entry)), None);

@@ -1,15 +1,15 @@
 //! The results of imported rows whose id is already in use, for triggers and gifts alike.
 
-use tables::import::entry::{Outcome, RowResult};
+use tables::import::entry::{RowOutcome, RowResult};
 
 /// Returns the result of a row whose content differs in `field` from the trigger or gift with its id.
-pub fn id_conflict_result(field: &str, kind: &str) -> RowResult {
+pub fn id_conflict_result(field: &str, item_noun: &str) -> RowResult {
     (
-        Outcome::Invalid,
-        format!("the id belongs to a {kind} with another {field}; an import changes nothing that exists"),
+        RowOutcome::Invalid,
+        format!("the id belongs to a {item_noun} with another {field}; an import changes nothing that exists"),
     )
 }
 
 pub fn cancelled_result() -> RowResult {
-    (Outcome::CancelledEarlier, "it was imported before and then cancelled; another try needs a new id".to_owned())
+    (RowOutcome::CancelledEarlier, "it was imported before and then cancelled; another try needs a new id".to_owned())
 }

@@ -8,7 +8,7 @@ use proto::v1::{GetRequest, TriggerState};
 use tokio::time::Instant;
 
 use crate::common::Context;
-use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::table::escape_controls;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,5 +38,5 @@ pub async fn run(context: &mut Context, AlertSubcommand::Test: AlertSubcommand) 
         _ => format!("the alert was not delivered: bosingak -n {} trigger explain {}", request.namespace, request.id),
     };
     context.out.print_json_or_line(&trigger, &escape_controls(&text))?;
-    Ok(if delivered { 0 } else { EXIT_PARTIAL })
+    Ok(if delivered { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }

@@ -110,7 +110,7 @@ pub fn run(out: &mut Output, subcommand: ApiKeySubcommand) -> Result<(), Failure
         ApiKeySubcommand::New { id, role, namespaces, topics, shop, deny, folder } => {
             check_id(&id)?;
             let [namespaces, topics] = [namespaces, topics]
-                .map(|list| list.iter().map(|name| input::text::normalize_ascii(name)).collect::<Vec<_>>());
+                .map(|list| list.iter().map(|name| input::text::fold_lookalikes_and_trim(name)).collect::<Vec<_>>());
             check_scope(role, &namespaces, &topics)?;
             let shop = shop.map(|shop| validate_shop_name(role, &shop)).transpose()?;
             let deny = validate_denied_rights(out, role, &deny)?;
@@ -231,7 +231,7 @@ fn validate_shop_name(role: Role, given: &str) -> Result<String, Failure> {
     if !matches!(role, Role::Shop) {
         return Err(Failure::usage("--shop", "expected only with --role shop", hint));
     }
-    let shop = input::text::normalize_line(given);
+    let shop = input::text::normalize_single_line(given);
     // This counts code points. The nodes count visible characters, which are never more, so they accept the name too.
     let length = shop.chars().count();
     if !(1..=NAME_CHARS_MAX).contains(&length) {

@@ -13,7 +13,7 @@ use proto::admin::v1::backup_response::Part;
 use proto::admin::v1::{BackupChunk, BackupManifest, RecordBackupRequest};
 use sha2::{Digest, Sha256};
 
-use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
 use crate::common::{Context, timestamp};
@@ -46,7 +46,7 @@ pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     }
     let Err(error) = record_result else { return Ok(0) };
     warn(context.out.format, &format!("the backup is complete, but the cluster could not record it: {error}"));
-    Ok(EXIT_PARTIAL)
+    Ok(EXIT_PARTIAL_OR_UNHEALTHY)
 }
 
 /// Claims an empty directory, or one that an interrupted backup has left. Returns the locked draft of the manifest.

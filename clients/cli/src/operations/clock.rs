@@ -28,7 +28,7 @@ pub async fn run(context: &mut Context, subcommand: ClockSubcommand) -> Result<u
         (None, Some(to)) => Some(advance_clock_request::Target::To(when::resolve_timestamp("--to", to)?)),
         (None, None) => None,
     };
-    let response = context.long_running_client().advance_clock(AdvanceClockRequest { target }).await?;
+    let response = context.client_with_long_timeout().advance_clock(AdvanceClockRequest { target }).await?;
     context.out.print_json_or_line(
         &response,
         &format!("it is {}; {} fired", timestamp::format(response.now), response.fired),

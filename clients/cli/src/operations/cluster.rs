@@ -11,7 +11,7 @@ use proto::admin::v1::{
     TransferLeaderRequest, UnpinLeaderRequest,
 };
 
-use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{Output, print_note};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{Confirm, Context, json, plural, timestamp};
@@ -155,19 +155,21 @@ pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result
         ClusterSubcommand::Rebalance(options) => rebalance::run(context, options).await?,
         ClusterSubcommand::Drain { node, force } => {
             let response =
-                context.long_running_client().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
+                context.client_with_long_timeout().drain_node(DrainNodeRequest { node, undo: false, force }).await?;
             let text =
                 format!("node {node} leads {}", plural(count_led_partitions(&response.partitions, node), "partition"));
             context.out.print_json_or_line(&response, &text)?;
         }
         ClusterSubcommand::Undrain { node } => {
-            let response =
-                context.long_running_client().drain_node(DrainNodeRequest { node, undo: true, force: false }).await?;
+            let response = context
+                .client_with_long_timeout()
+                .drain_node(DrainNodeRequest { node, undo: true, force: false })
+                .await?;
             context.out.print_json_or_line(&response, &format!("node {node} may lead again"))?;
         }
         ClusterSubcommand::AcceptClock { partition, confirm } => {
             // The prompt continues with "cannot be undone".
-            confirm.ask(&format!(
+            confirm.require_confirmation(&format!(
                 "accepting the clock of partition {partition} fires all triggers that are due by that clock, which"
             ))?;
             let response = client.accept_clock(AcceptClockRequest { partition }).await?;
@@ -195,7 +197,7 @@ async fn run_status(context: &mut Context) -> Result<u8, Failure> {
     }
     // Scripts use the exit code to check the health of the nodes. So it ignores a backlog of triggers, and
     // `review_alarms`, which are about gifts and orders that need manual review.
-    let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL };
+    let code = if problem_summary(&status).is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY };
     // Findings are notes on the work, such as a backlog, some with a command that helps. A node that is not a member
     // has no verdict, and `print_status` then prints no findings, so the error needs no text.
     let (verdict, findings) = if status.not_member {
@@ -256,7 +258,7 @@ fn print_status(out: &mut Output, status: &StatusResponse, findings: &[backlog::
     }
     out.write_line("")?;
     out.write_table(&partition_table(status))?;
-    out.write_table_section(&executor::table(&executor::all_executors(status)))?;
+    out.append_table_unless_empty(&executor::table(&executor::all_executors(status)))?;
     if status.partitions.iter().any(|partition| partition.leader != 0 && partition.leader != node) {
         out.write_line("a partition's IN FLIGHT is known only to its leader; `bosingak top` shows them all")?;
     }
@@ -453,7 +455,7 @@ async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, F
             &format!("node {node} did not answer: its late triggers are missing from this list"),
         );
     }
-    Ok(if response.missing.is_empty() { 0 } else { EXIT_PARTIAL })
+    Ok(if response.missing.is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
 /// Formats the age of the newest completed canary.

@@ -95,11 +95,11 @@ pub async fn run(context: &mut Context, options: RebalanceOptions) -> Result<(),
     }
     // Only a person is asked. Earlier releases let scripts lower the count without --yes, and that must keep
     // working.
-    if options.confirm.is_interactive(context.out.format)
+    if options.confirm.can_prompt_user(context.out.format)
         && let Some(lowering) = describe_count_reduction(context, options.replicas).await?
     {
         // The prompt continues with "cannot be undone".
-        options.confirm.ask(&format!("{lowering} deletes copies of the data, which"))?;
+        options.confirm.require_confirmation(&format!("{lowering} deletes copies of the data, which"))?;
     }
     let request = RebalanceRequest { replicas, force: options.force, ..Default::default() };
     let (replicas, moved) = move_all_with_progress(context, request).await?;
@@ -136,7 +136,7 @@ async fn print_plan(context: &mut Context, replicas: u32) -> Result<(), Failure>
     if !plan.obstacle.is_empty() {
         context.out.write_line(&format!("warning: --apply would fail, because {}", escape_controls(&plan.obstacle)))?;
     }
-    context.out.write_table_section(&table)
+    context.out.append_table_unless_empty(&table)
 }
 
 /// Describes the change of the replica count that a rebalance would make, if it lowers the count.
@@ -155,9 +155,9 @@ async fn describe_count_reduction(context: &Context, target_count: Option<u32>) 
 
 /// Runs `cluster add-node`.
 pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses) -> Result<(), Failure> {
-    let response = replica_copies::with_progress(
+    let response = replica_copies::report_progress_during(
         context,
-        context.long_running_client().add_node(addresses.into_add_request(node)),
+        context.client_with_long_timeout().add_node(addresses.into_add_request(node)),
     )
     .await?;
     response.warnings.iter().for_each(|warning| warn(context.out.format, &escape_controls(warning)));
@@ -172,8 +172,10 @@ pub async fn add_node(context: &mut Context, node: u64, addresses: NodeAddresses
 pub async fn remove_node(context: &mut Context, options: RemoveNodeOptions) -> Result<(), Failure> {
     let RemoveNodeOptions { node, replicas, force, confirm } = options;
     let reduction = if replicas.is_some() { describe_count_reduction(context, replicas).await? } else { None };
-    confirm
-        .ask(&format!("removing node {node}{}", reduction.map(|text| format!(" and {text}")).unwrap_or_default()))?;
+    confirm.require_confirmation(&format!(
+        "removing node {node}{}",
+        reduction.map(|text| format!(" and {text}")).unwrap_or_default()
+    ))?;
     // RemoveNode would move the replicas too, but it reports no progress. So a rebalance moves them first: `without`
     // names the node to empty, and `repair_only` skips moves that only improve the balance.
     let mut target_count = context.status_from_member().await?.replicas;
@@ -181,7 +183,7 @@ pub async fn remove_node(context: &mut Context, options: RemoveNodeOptions) -> R
         let request = RebalanceRequest { replicas: replicas.unwrap_or(0), without: node, repair_only: true, force };
         (target_count, _) = move_all_with_progress(context, request).await?;
     }
-    let response = context.long_running_client().remove_node(RemoveNodeRequest { node }).await?;
+    let response = context.client_with_long_timeout().remove_node(RemoveNodeRequest { node }).await?;
     if response.partitions.iter().any(|partition| (1..target_count as usize).contains(&partition.voters.len())) {
         warn(context.out.format, &format!("fewer than {target_count} nodes store each partition until you add a node"));
     }
@@ -207,7 +209,7 @@ fn advise_disabling_node(context: &Context, node: u64) {
 pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) -> Result<(), Failure> {
     let ReplaceNodeOptions { node, with, addresses, force, confirm } = options;
     let new_node = with.unwrap_or(node);
-    let client = context.long_running_client();
+    let client = context.client_with_long_timeout();
     let status = context.status_from_member().await?;
     let member = |id: u64| status.nodes.iter().find(|member| member.node == id);
     if new_node != node && member(node).is_none() && member(new_node).is_none() {
@@ -235,7 +237,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
             &format!("node {new_node} is a member already, so this leaves the cluster with {remaining_nodes}"),
         );
     }
-    confirm.ask(&format!("replacing node {node}"))?;
+    confirm.require_confirmation(&format!("replacing node {node}"))?;
     // A node number cannot be a member twice, so a node that has lost its data leaves before it joins.
     if new_node == node && member(node).is_some_and(|member| member.lost_data) {
         client.remove_node(RemoveNodeRequest { node }).await?;
@@ -244,7 +246,7 @@ pub async fn replace_node(context: &mut Context, options: ReplaceNodeOptions) ->
         print_note(context.out.format, &format!("adding node {new_node}"));
     }
     let mut response =
-        replica_copies::with_progress(context, client.add_node(addresses.into_add_request(new_node))).await?;
+        replica_copies::report_progress_during(context, client.add_node(addresses.into_add_request(new_node))).await?;
     if new_node != node && member(node).is_some() {
         if status.replicas != 0 {
             move_all_with_progress(context, RebalanceRequest { replicas: 0, without: node, repair_only: true, force })
@@ -276,11 +278,11 @@ async fn move_all_with_progress(
     context: &Context,
     request: RebalanceRequest,
 ) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    replica_copies::with_progress(context, move_all(context, request)).await
+    replica_copies::report_progress_during(context, move_all(context, request)).await
 }
 
 async fn move_all(context: &Context, mut request: RebalanceRequest) -> Result<(u32, Vec<ReplicaMove>), Failure> {
-    let policy = context.long_running_client().policy();
+    let policy = context.client_with_long_timeout().policy();
     // `attempt` is the time limit of one attempt.
     let client = context.client.with_policy(Policy { attempt: MOVE_ATTEMPT_TIMEOUT.min(policy.attempt), ..policy });
     let mut moved = Vec::new();

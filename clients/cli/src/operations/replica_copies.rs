@@ -12,7 +12,7 @@ use crate::common::{Context, duration, json};
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Waits for `work`, and meanwhile reports the progress of all copies on standard error.
-pub async fn with_progress<T>(context: &Context, work: impl Future<Output = T>) -> T {
+pub async fn report_progress_during<T>(context: &Context, work: impl Future<Output = T>) -> T {
     let report = async {
         let mut last_reported = Vec::new();
         loop {

@@ -2,13 +2,13 @@
 
 use proto::admin::v1::{ErasedData, ScrubRequest, StatusResponse};
 
-use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::print_note;
 use crate::common::table::escape_controls;
 use crate::common::{Context, timestamp};
 
 pub async fn run(context: &mut Context) -> Result<u8, Failure> {
-    let client = context.long_running_client();
+    let client = context.client_with_long_timeout();
     let mut request = ScrubRequest::default();
     let mut last_reported = Vec::new();
     let response = loop {
@@ -35,7 +35,7 @@ pub async fn run(context: &mut Context) -> Result<u8, Failure> {
         false => "the scrub is incomplete; run it again when these nodes can confirm it".to_owned(),
     });
     context.out.print_json_or_line(&response, &lines.join("\n"))?;
-    Ok(if response.remaining.is_empty() { 0 } else { EXIT_PARTIAL })
+    Ok(if response.remaining.is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
 pub fn status_lines(status: &StatusResponse) -> Vec<String> {

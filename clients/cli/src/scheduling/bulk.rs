@@ -92,7 +92,7 @@ pub struct BulkOptions {
 
 /// Parses a signed duration. Returns whether it is negative, and its magnitude.
 fn parse_signed_duration(text: &str) -> Result<(bool, Duration), String> {
-    let text = input::text::normalize_ascii(text);
+    let text = input::text::fold_lookalikes_and_trim(text);
     Ok((text.starts_with('-'), duration::parse(text.strip_prefix(['+', '-']).unwrap_or(&text))?))
 }
 
@@ -145,11 +145,12 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
             match unfinished_shift {
                 _ if dry_run => return Ok(0),
                 Some(shift) => {
-                    confirm.ask("finishing that shift instead of starting another")?;
+                    confirm.require_confirmation("finishing that shift instead of starting another")?;
                     (shift.token.clone(), None)
                 }
                 None if preview_count > 0 => {
-                    confirm.ask(&format!("{ongoing_verb} {}", count_with_noun(action, preview_count)))?;
+                    confirm
+                        .require_confirmation(&format!("{ongoing_verb} {}", count_with_noun(action, preview_count)))?;
                     let advice = format!("if this is interrupted, repeat it with --token {}", preview.token);
                     print_note(context.out.format, &advice);
                     (preview.token, Some(preview_count))

@@ -87,7 +87,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
         }
         DeadLetterSubcommand::Drop { ids, expected, reason, confirm } => {
             require_one_id_if_generation_given(&ids, expected)?;
-            confirm.ask(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
+            confirm.require_confirmation(&format!("dropping {}", plural(ids.len(), "dead letter")))?;
             for id in ids {
                 let request = DropDeadLetterRequest {
                     id: id.clone(),
@@ -100,7 +100,7 @@ pub async fn run(context: &mut Context, subcommand: DeadLetterSubcommand) -> Res
             }
         }
     }
-    results.print(context)
+    results.print_and_get_exit_code(context)
 }
 
 async fn list(
@@ -114,7 +114,7 @@ async fn list(
         conditions.to_proto()?.unwrap_or_default();
     let dead_letters = context.client.list_all_dead_letters(ListDeadLettersRequest {
         topic: topic.unwrap_or_default(),
-        page_size: paging::page_size(limit),
+        page_size: paging::page_size_for_limit(limit),
         error_contains,
         error_group,
         died_from,

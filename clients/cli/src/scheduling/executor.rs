@@ -12,7 +12,7 @@ use proto::admin::v1::{ExecutorStatus, PartitionStatus, StatusResponse};
 use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 
-use crate::common::failure::{EXIT_PARTIAL, EXIT_UNAVAILABLE, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, EXIT_UNAVAILABLE, Failure};
 use crate::common::output::{Format, print_note, warn};
 use crate::common::table::{Table, escape_controls, truncate_to_width};
 use crate::common::{Context, json, timestamp};
@@ -211,7 +211,7 @@ fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: boo
         let text = format!("{started} started, {accepted} accepted, {aborted} aborted, {left} left to others");
         print_note(context.out.format, &text);
     }
-    Ok(if left == 0 { 0 } else { EXIT_PARTIAL })
+    Ok(if left == 0 { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
 /// Returns the table of executors that `executor list` and `cluster status` print.

@@ -70,13 +70,13 @@ pub async fn run(context: &mut Context, subcommand: NamespaceSubcommand) -> Resu
             };
             if options.wait {
                 // The empty topic name selects all topics of the namespace.
-                progress.wait_for_executors(context, &name, "").await?;
+                progress.wait_for_outstanding_deliveries(context, &name, "").await?;
             }
             let namespace = response.namespace.unwrap_or_default();
             if !context.out.is_json() {
                 print_namespace(context, &namespace)?;
             }
-            return progress.print(context, &namespace);
+            return progress.print_with_exit_code(context, &namespace);
         }
         NamespaceSubcommand::Resume { name } => {
             let response = context.client.send(ResumeNamespaceRequest { namespace: name }).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use client::Reason;
 use proto::v1::{ListBacklogRequest, Pause};
 
-use crate::common::failure::{EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{print_note, warn};
 use crate::common::table::escape_controls;
 use crate::common::{Context, json, plural, timestamp};
@@ -33,7 +33,12 @@ pub struct PauseProgress {
 impl PauseProgress {
     /// Waits until executors hold no paused work. An empty `topic` means all topics. Returns at once if a partition has
     /// not confirmed the pause.
-    pub async fn wait_for_executors(&mut self, context: &Context, namespace: &str, topic: &str) -> Result<(), Failure> {
+    pub async fn wait_for_outstanding_deliveries(
+        &mut self,
+        context: &Context,
+        namespace: &str,
+        topic: &str,
+    ) -> Result<(), Failure> {
         if !self.unconfirmed_partitions.is_empty() {
             return Ok(());
         }
@@ -60,7 +65,11 @@ impl PauseProgress {
 
     /// Prints the paused topic or namespace with the progress as JSON, or only the progress as text. Returns the exit
     /// code.
-    pub fn print(self, context: &mut Context, topic_or_namespace: &impl prost::Name) -> Result<u8, Failure> {
+    pub fn print_with_exit_code(
+        self,
+        context: &mut Context,
+        topic_or_namespace: &impl prost::Name,
+    ) -> Result<u8, Failure> {
         if context.out.is_json() {
             let mut value = json::to_value(topic_or_namespace)?;
             value["outstanding"] = self.outstanding_deliveries.map(|count| count.to_string()).into();
@@ -79,7 +88,7 @@ impl PauseProgress {
         };
         context.out.flush()?;
         print_note(context.out.format, &format!("{warning}. Repeat the command to check."));
-        Ok(EXIT_PARTIAL)
+        Ok(EXIT_PARTIAL_OR_UNHEALTHY)
     }
 }
 
@@ -91,7 +100,7 @@ pub fn warn_of_unconfirmed_resume(context: &mut Context, unconfirmed: &[u32]) ->
     context.out.flush()?;
     let text = format!("partitions {unconfirmed:?} did not confirm the resume. They get it when they have a leader");
     warn(context.out.format, &text);
-    Ok(EXIT_PARTIAL)
+    Ok(EXIT_PARTIAL_OR_UNHEALTHY)
 }
 
 /// Returns whether the call failed because a node is of an older release.

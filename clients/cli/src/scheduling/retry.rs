@@ -21,7 +21,7 @@ pub struct RetryOptions {
 
 impl RetryOptions {
     /// Returns the policy, or `None` if none of the options is given.
-    pub fn policy(&self) -> Option<RetryPolicy> {
+    pub fn policy_if_given(&self) -> Option<RetryPolicy> {
         let is_given = self.max_attempts.is_some() || self.initial_backoff.is_some() || self.max_backoff.is_some();
         is_given.then(|| RetryPolicy {
             // 0 means not set.

@@ -155,18 +155,18 @@ async fn pause_topic(context: &mut Context, name: String, options: pause::PauseO
         );
     }
     if options.wait {
-        progress.wait_for_executors(context, &topic.namespace, &topic.name).await?;
+        progress.wait_for_outstanding_deliveries(context, &topic.namespace, &topic.name).await?;
     }
     if !context.out.is_json() {
         print_topic(context, &topic)?;
     }
-    progress.print(context, &topic)
+    progress.print_with_exit_code(context, &topic)
 }
 
 async fn delete(context: &mut Context, patterns: Vec<String>, confirm: Confirm) -> Result<u8, Failure> {
     let names = expand_patterns(context, patterns).await?;
     if !names.is_empty() {
-        confirm.ask(&format!("deleting {}", plural(names.len(), "topic")))?;
+        confirm.require_confirmation(&format!("deleting {}", plural(names.len(), "topic")))?;
     }
     let client = context.client.clone();
     let delete_topic = |name: &String| client.send(DeleteTopicRequest { name: name.clone(), ..Default::default() });
@@ -189,7 +189,7 @@ async fn delete(context: &mut Context, patterns: Vec<String>, confirm: Confirm) 
     if names.len() > 1 {
         print_note(context.out.format, &format!("{} of {} topics are gone", results.success_count, names.len()));
     }
-    results.print(context)
+    results.print_and_get_exit_code(context)
 }
 
 /// Replaces each prefix that ends with `*` by the topics that it matches, without the server's own.
@@ -214,7 +214,7 @@ async fn expand_patterns(context: &Context, patterns: Vec<String>) -> Result<BTr
 
 impl UpdateOptions {
     fn into_request(self) -> UpdateTopicRequest {
-        let backoff = self.retry.policy();
+        let backoff = self.retry.policy_if_given();
         let changes_retry = backoff.is_some() || self.multiplier.is_some() || self.jitter.is_some();
         let retry = changes_retry.then(|| RetryPolicy {
             multiplier_percent: self.multiplier.unwrap_or(0),

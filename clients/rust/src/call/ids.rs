@@ -23,7 +23,7 @@ struct TimeSample {
 
 impl ServerTime {
     /// Records the server time in the headers of a response.
-    pub(crate) fn observe(&self, now: Duration, headers: &MetadataMap) {
+    pub(crate) fn update_from_response(&self, now: Duration, headers: &MetadataMap) {
         let time = headers.get(proto::TIME_HEADER).and_then(|value| value.to_str().ok()?.parse().ok());
         if let Some(unix_ms) = time {
             *self.0.lock() = Some(TimeSample { unix_ms, received_at: now });
@@ -57,7 +57,7 @@ mod tests {
         let mut headers = MetadataMap::new();
         for (header, expected) in [("1000000", 1_005_000), ("soon", 1_005_000), ("7000", 12_000)] {
             headers.insert(proto::TIME_HEADER, header.parse().expect("a value"));
-            time.observe(Duration::from_secs(1), &headers);
+            time.update_from_response(Duration::from_secs(1), &headers);
             assert_eq!(time_of(time.new_id(Duration::from_secs(6))), expected, "{header}");
         }
     }

@@ -141,7 +141,7 @@ impl Client {
     }
 
     /// Fills in the default namespace and a new request id, where they are empty.
-    pub(crate) fn fill_namespace_and_id(&self, namespace: &mut String, request_id: &mut String) {
+    pub(crate) fn fill_namespace_and_request_id(&self, namespace: &mut String, request_id: &mut String) {
         self.fill_namespace(namespace);
         if request_id.is_empty() {
             *request_id = self.new_request_id();
@@ -155,7 +155,7 @@ impl Client {
     }
 
     /// Returns the options for an idempotent call to the leader for an id.
-    pub(crate) fn options_for_id(&self, namespace: &str, id: &str) -> CallOptions {
+    pub(crate) fn call_options_for_id(&self, namespace: &str, id: &str) -> CallOptions {
         let partition = if self.inner.settings.routes_to_leader {
             route::partition(namespace, id, self.partitions())
         } else {
@@ -168,7 +168,7 @@ impl Client {
     pub fn endpoint_of(&self, namespace: &str, id: &str) -> String {
         let mut namespace = namespace.to_owned();
         self.fill_namespace(&mut namespace);
-        self.inner.pick_endpoint(self.monotonic_now(), self.options_for_id(&namespace, id).partition)
+        self.inner.pick_endpoint(self.monotonic_now(), self.call_options_for_id(&namespace, id).partition)
     }
 
     /// Makes a call, and retries it as the policy allows. `request` is cloned for each attempt.
@@ -219,7 +219,7 @@ impl Client {
                     // A call that cannot be retried, such as a poll, still marks the node as failed, so that the next
                     // call goes to another one.
                     if !options.is_idempotent && error.is_retryable() {
-                        self.record_failure(options.partition, &endpoint, Target::Other);
+                        self.reroute_after_failure(options.partition, &endpoint, Target::Other);
                     }
                     return Err(attempts.verdict(error));
                 }
@@ -229,7 +229,7 @@ impl Client {
                             suspect_endpoint.get_or_insert_with(|| endpoint.clone());
                             self.inner.leaders.lock().next_endpoint_after(self.monotonic_now(), &endpoint)
                         }
-                        (target, _) => self.record_failure(options.partition, &endpoint, target),
+                        (target, _) => self.reroute_after_failure(options.partition, &endpoint, target),
                     };
                     last_error = Some(error);
                     if !after.is_zero() {
@@ -251,16 +251,16 @@ impl Client {
         F: Fn(Connection, Request<Req>) -> Fut,
         Fut: Future<Output = Result<Response<Res>, Status>>,
     {
-        let channel = self.inner.channel(endpoint)?;
+        let channel = self.inner.connection_to(endpoint)?;
         let mut request = Request::new(request);
         request.set_timeout(timeout);
         match tokio::time::timeout(timeout, send(channel, request)).await {
             Ok(Ok(response)) => {
-                self.inner.server_time.observe(self.monotonic_now(), response.metadata());
+                self.inner.server_time.update_from_response(self.monotonic_now(), response.metadata());
                 Ok(response.into_inner())
             }
             Ok(Err(status)) => {
-                self.inner.server_time.observe(self.monotonic_now(), status.metadata());
+                self.inner.server_time.update_from_response(self.monotonic_now(), status.metadata());
                 Err(Error::from_status(&status, endpoint, timeout))
             }
             Err(_) => Err(Error::TimedOut { after: timeout }),
@@ -268,7 +268,12 @@ impl Client {
     }
 
     /// Updates the leader cache after a failure. Returns the endpoint for the next attempt, or `None` to pick one.
-    pub(crate) fn record_failure(&self, partition: Option<u32>, endpoint: &str, target: Target) -> Option<String> {
+    pub(crate) fn reroute_after_failure(
+        &self,
+        partition: Option<u32>,
+        endpoint: &str,
+        target: Target,
+    ) -> Option<String> {
         let mut leaders = self.inner.leaders.lock();
         match target {
             Target::Same => Some(endpoint.to_owned()),
@@ -320,7 +325,7 @@ impl SharedState {
     }
 
     /// Returns the connection to an endpoint. It is created on first use, is never evicted, and reconnects by itself.
-    pub(crate) fn channel(&self, endpoint: &str) -> Result<Connection, Error> {
+    pub(crate) fn connection_to(&self, endpoint: &str) -> Result<Connection, Error> {
         let endpoint = &self.settings.normalize_endpoint(endpoint);
         let mut channels = self.channels.lock();
         if let Some(channel) = channels.get(endpoint) {

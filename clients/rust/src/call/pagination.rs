@@ -12,7 +12,7 @@ use crate::error::Error;
 impl Client {
     /// Streams the items of all pages of a list call. `set_token` stores a page token in the request, and `split`
     /// returns the items of a response and the token of the next page.
-    pub(crate) fn all_pages<R: Request, Item>(
+    pub(crate) fn stream_items_of_all_pages<R: Request, Item>(
         &self,
         first_request: R,
         set_token: fn(&mut R, String),
@@ -23,7 +23,8 @@ impl Client {
         })
     }
 
-    /// Like [`all_pages`](Self::all_pages). `fetch_page` makes the call, and returns the items and the next token.
+    /// Like [`stream_items_of_all_pages`](Self::stream_items_of_all_pages). `fetch_page` makes the call, and returns
+    /// the items and the next token.
     pub(crate) fn all_pages_with_fetcher<R: Clone, Item, Fut>(
         &self,
         first_request: R,

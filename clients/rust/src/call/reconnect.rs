@@ -41,22 +41,22 @@ impl Reconnector {
         let Some(timeout) = self.attempts().begin(now) else {
             return Err((endpoint, Error::TimedOut { after: self.client.policy.total }));
         };
-        let channel = self.client.inner.channel(&endpoint).map_err(|error| (endpoint.clone(), error))?;
-        match open_stream(&endpoint, timeout, open(channel)).await {
+        let connection = self.client.inner.connection_to(&endpoint).map_err(|error| (endpoint.clone(), error))?;
+        match open_stream(&endpoint, timeout, open(connection)).await {
             Ok(stream) => Ok((endpoint, stream)),
             Err(error) => Err((endpoint, error)),
         }
     }
 
     /// Waits until the next attempt is due, or returns the failure if there is to be none.
-    pub async fn back_off(&mut self, endpoint: &str, failure: Error) -> Result<(), Error> {
+    pub async fn back_off_or_give_up(&mut self, endpoint: &str, failure: Error) -> Result<(), Error> {
         let now = self.client.monotonic_now();
         let Next::Again { after, target } = self.attempts().failed(now, &failure, rand::random()) else {
             self.reset_attempts();
             return Err(failure);
         };
         // `None`: a leader hint is followed, but is not cached for any partition.
-        self.next_endpoint = self.client.record_failure(None, endpoint, target);
+        self.next_endpoint = self.client.reroute_after_failure(None, endpoint, target);
         tokio::time::sleep(after).await;
         Ok(())
     }

@@ -29,7 +29,7 @@ impl Client {
         if let Some(namespace) = request.namespace() {
             self.fill_namespace(namespace);
         }
-        self.generate_ids_for_linked_triggers(&mut request);
+        self.generate_tagged_ids_for_links(&mut request);
         // `drawn_id` is the id field of the record that the call creates, if an empty id is to be generated. Generate
         // it before the first attempt, so that retries use the same id.
         if let Some(id) = request.drawn_id().filter(|id| id.is_empty()) {
@@ -39,7 +39,7 @@ impl Client {
         // `Place` is the call's routing target. Only a record's id is routed here. Other calls, such as those by a
         // redemption code or a gift's secret URL (`Link`), go to any node, which forwards them if necessary.
         let routing = match request.place() {
-            Place::Record(id) => self.options_for_id(&namespace, id),
+            Place::Record(id) => self.call_options_for_id(&namespace, id),
             Place::Code(_) | Place::Link(_) | Place::Settings | Place::Anywhere => CallOptions::idempotent(),
         };
         let options = CallOptions { is_idempotent: request.is_repeatable(), ..routing };

@@ -7,7 +7,7 @@ use tonic::transport::Endpoint;
 
 use crate::error::Error;
 use crate::retry::Policy;
-use crate::transport::connection::ApiKey;
+use crate::transport::connection::ApiKeyInterceptor;
 use crate::transport::dial::Dialer;
 
 /// The values that the builder collects. Its methods describe them.
@@ -18,7 +18,7 @@ pub(crate) struct Settings {
     pub retry_policy: Policy,
     pub connect_timeout: Duration,
     pub routes_to_leader: bool,
-    pub api_key: ApiKey,
+    pub api_key: ApiKeyInterceptor,
     pub dialer: Option<Dialer>,
     /// Whether all connections use TLS. Set when the client is built.
     pub uses_tls: bool,
@@ -34,9 +34,9 @@ impl Default for Settings {
             endpoints: Vec::new(),
             namespace: String::new(),
             retry_policy: Policy::default(),
-            connect_timeout: timeouts::CONNECT,
+            connect_timeout: timeouts::CONNECT_TIMEOUT,
             routes_to_leader: true,
-            api_key: ApiKey::default(),
+            api_key: ApiKeyInterceptor::default(),
             dialer: None,
             uses_tls: false,
             id_generator: None,

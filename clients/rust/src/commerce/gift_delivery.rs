@@ -7,7 +7,7 @@ use proto::gift::v1::{
 };
 
 use crate::call::{CallOptions, Client, MESSAGE_BYTES_MAX};
-use crate::error::{Error, missing_item_result};
+use crate::error::{Error, unknown_item_outcome_error};
 use crate::retry::Policy;
 use crate::transport::connection::Connection;
 
@@ -38,7 +38,7 @@ impl Client {
         // The batch goes to the leader of the first gift's partition.
         let options = items
             .first()
-            .map_or_else(CallOptions::idempotent, |first| self.options_for_id(&first.namespace, &first.gift_id));
+            .map_or_else(CallOptions::idempotent, |first| self.call_options_for_id(&first.namespace, &first.gift_id));
         let without_retries = self.with_policy(Policy { attempts_max: 1, ..self.policy });
         let item_count = items.len();
         let request = BatchBeginSendRequest { items };
@@ -48,9 +48,9 @@ impl Client {
         let results = response.await?.results.into_iter().map(|result| match result.result {
             Some(batch_begin_send_result::Result::Ok(turn)) => Ok(turn),
             Some(batch_begin_send_result::Result::Error(error)) => Err(Error::from_item(&error)),
-            None => Err(missing_item_result()),
+            None => Err(unknown_item_outcome_error()),
         });
-        Ok(results.chain(std::iter::repeat_with(|| Err(missing_item_result()))).take(item_count).collect())
+        Ok(results.chain(std::iter::repeat_with(|| Err(unknown_item_outcome_error()))).take(item_count).collect())
     }
 
     /// Returns the link of a gift (the recipient's secret URL), and the details of a message that may have been sent.

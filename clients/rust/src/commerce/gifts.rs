@@ -37,18 +37,30 @@ impl Client {
 
     /// Streams all gifts of a sender, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_gifts(&self, request: ListGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
-        self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
+        self.stream_items_of_all_pages(
+            request,
+            |request, token| request.page_token = token,
+            |page| (page.gifts, page.next_page_token),
+        )
     }
 
     /// Streams all gifts that match the conditions, fetching pages as needed.
     pub fn search_all_gifts(&self, request: SearchGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
-        self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
+        self.stream_items_of_all_pages(
+            request,
+            |request, token| request.page_token = token,
+            |page| (page.gifts, page.next_page_token),
+        )
     }
 
     /// Streams all gifts whose sender or current recipient has the given phone number or e-mail address, fetching pages
     /// as needed.
     pub fn find_all_gifts(&self, request: FindGiftsRequest) -> impl Stream<Item = Result<Gift, Error>> {
-        self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
+        self.stream_items_of_all_pages(
+            request,
+            |request, token| request.page_token = token,
+            |page| (page.gifts, page.next_page_token),
+        )
     }
 
     /// Changes the recipient, message or send time of a gift.
@@ -105,7 +117,11 @@ impl Client {
 
     /// Streams all gifts that need manual review, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_attention(&self, request: ListAttentionRequest) -> impl Stream<Item = Result<Gift, Error>> {
-        self.all_pages(request, |request, token| request.page_token = token, |page| (page.gifts, page.next_page_token))
+        self.stream_items_of_all_pages(
+            request,
+            |request, token| request.page_token = token,
+            |page| (page.gifts, page.next_page_token),
+        )
     }
 
     /// Records an operator's finding on whether a gift was sent. It is not retried after an unknown outcome, because

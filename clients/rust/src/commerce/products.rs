@@ -25,7 +25,7 @@ impl Client {
 
     /// Streams all products, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_products(&self, request: ListProductsRequest) -> impl Stream<Item = Result<Product, Error>> {
-        self.all_pages(
+        self.stream_items_of_all_pages(
             request,
             |request, token| request.page_token = token,
             |page| (page.products, page.next_page_token),

@@ -112,7 +112,7 @@ impl<R: WatchRecord> RecordWatch<R> {
                 Err(failed) => failed,
             };
             self.stream = None;
-            self.reconnector.back_off(&endpoint, failure).await?;
+            self.reconnector.back_off_or_give_up(&endpoint, failure).await?;
         }
         Ok(None)
     }
@@ -123,7 +123,7 @@ impl<R: WatchRecord> RecordWatch<R> {
             Some(open) => open,
             None => {
                 let (namespace, id) = self.request.place();
-                let partition = self.reconnector.client.options_for_id(namespace, id).partition;
+                let partition = self.reconnector.client.call_options_for_id(namespace, id).partition;
                 let request = tonic::Request::new(self.request.clone());
                 let open = |channel: Connection| async move {
                     let mut service = tonic::client::Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -28,7 +28,11 @@ impl Client {
 
     /// Streams all shops, fetching pages as needed. The stream ends after the first error.
     pub fn list_all_shops(&self, request: ListShopsRequest) -> impl Stream<Item = Result<Shop, Error>> {
-        self.all_pages(request, |request, token| request.page_token = token, |page| (page.shops, page.next_page_token))
+        self.stream_items_of_all_pages(
+            request,
+            |request, token| request.page_token = token,
+            |page| (page.shops, page.next_page_token),
+        )
     }
 
     /// Registers a terminal and returns its secret, which cannot be read again. The call is retried after an unknown

@@ -11,8 +11,8 @@ use proto::v1::{
 
 use super::triggers::scheduler_service;
 use crate::call::{CallOptions, Client};
-use crate::error::{Error, Repeat, missing_item_result};
-use crate::retry::final_error;
+use crate::error::{Error, Repeat, unknown_item_outcome_error};
+use crate::retry::error_for_all_attempts;
 
 /// The results of a batch's items so far, in request order.
 struct BatchResults<T> {
@@ -38,7 +38,7 @@ impl<T> BatchResults<T> {
         let round = std::mem::take(&mut self.pending_indexes);
         let mut outcomes = outcomes.into_iter();
         for index in round {
-            let outcome = outcomes.next().unwrap_or_else(|| Err(missing_item_result()));
+            let outcome = outcomes.next().unwrap_or_else(|| Err(unknown_item_outcome_error()));
             if let Err(error) = &outcome {
                 if error.is_retryable() {
                     self.pending_indexes.push(index);
@@ -68,8 +68,8 @@ impl<T> BatchResults<T> {
         items
             .map(|(result, unknown)| {
                 result
-                    .unwrap_or_else(|| Err(missing_item_result()))
-                    .map_err(|last_error| final_error(unknown.as_ref(), last_error))
+                    .unwrap_or_else(|| Err(unknown_item_outcome_error()))
+                    .map_err(|last_error| error_for_all_attempts(unknown.as_ref(), last_error))
             })
             .collect()
     }
@@ -103,7 +103,7 @@ impl Client {
                 .map(|result| match result.result {
                     Some(batch_schedule_result::Result::Ok(ok)) => Ok(ok),
                     Some(batch_schedule_result::Result::Error(error)) => Err(Error::from_item(&error)),
-                    None => Err(missing_item_result()),
+                    None => Err(unknown_item_outcome_error()),
                 })
                 .collect())
         };
@@ -117,7 +117,7 @@ impl Client {
         mut items: Vec<CancelRequest>,
     ) -> Result<Vec<Result<CancelResponse, Error>>, Error> {
         for item in &mut items {
-            self.fill_namespace_and_id(&mut item.namespace, &mut item.request_id);
+            self.fill_namespace_and_request_id(&mut item.namespace, &mut item.request_id);
         }
         let send = |items: Vec<CancelRequest>| async {
             let request = BatchCancelRequest { items };
@@ -131,7 +131,7 @@ impl Client {
                 .map(|result| match result.result {
                     Some(batch_cancel_result::Result::Ok(ok)) => Ok(ok),
                     Some(batch_cancel_result::Result::Error(error)) => Err(Error::from_item(&error)),
-                    None => Err(missing_item_result()),
+                    None => Err(unknown_item_outcome_error()),
                 })
                 .collect())
         };

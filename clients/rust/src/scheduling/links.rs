@@ -70,8 +70,10 @@ impl Client {
         let mut failures = 0;
         let mut last_error = Error::TimedOut { after: timeout };
         loop {
-            let options =
-                CallOptions { long_poll_wait: LONG_POLL_MAX, ..self.options_for_id(&request.namespace, &request.id) };
+            let options = CallOptions {
+                long_poll_wait: LONG_POLL_MAX,
+                ..self.call_options_for_id(&request.namespace, &request.id)
+            };
             // `policy.attempt` is the time limit of one attempt.
             let call_timeout = time_left().saturating_add(self.policy.attempt);
             match tokio::time::timeout(call_timeout, self.call_with_retries(options, request.clone(), send)).await {
@@ -97,7 +99,7 @@ impl Client {
 
     /// Generates an id, with the tag that its links require, for each trigger in a Schedule or Transact request that
     /// has links and no id. Other requests are left unchanged.
-    pub(crate) fn generate_ids_for_linked_triggers(&self, request: &mut dyn Any) {
+    pub(crate) fn generate_tagged_ids_for_links(&self, request: &mut dyn Any) {
         if let Some(request) = request.downcast_mut::<ScheduleRequest>() {
             // A request with `if_exists` RESTART must name its trigger itself.
             if request.id.is_empty() && !request.restarts() && request.has_links() {
@@ -106,7 +108,7 @@ impl Client {
         } else if let Some(request) = request.downcast_mut::<TransactRequest>() {
             for operation in &mut request.operations {
                 if let Some(Kind::Schedule(request)) = &mut operation.operation {
-                    self.generate_ids_for_linked_triggers(request);
+                    self.generate_tagged_ids_for_links(request);
                 }
             }
         }

@@ -17,7 +17,7 @@ use tonic::Streaming;
 
 use super::triggers::scheduler_service;
 use crate::call::{Client, open_stream};
-use crate::error::{Error, missing_item_result};
+use crate::error::{Error, unknown_item_outcome_error};
 use crate::retry::Target;
 use crate::route;
 use crate::window::{Answered, Window};
@@ -105,7 +105,7 @@ impl StreamScheduler {
         stream.queue.send(pending).map_err(|_| Error::Closed)?;
         // The channel closes only if the stream's task was dropped with its runtime. It may already have sent this
         // item.
-        response.await.unwrap_or_else(|_| Err(missing_item_result()))
+        response.await.unwrap_or_else(|_| Err(unknown_item_outcome_error()))
     }
 }
 
@@ -180,8 +180,8 @@ impl StreamDriver {
             let _ = pending.reply.send(Err(error));
         }
         if self.stream.is_some() && self.window.is_stalled(now) {
-            let after = self.client.policy.attempt;
-            self.close(&Error::TimedOut { after });
+            let attempt_timeout = self.client.policy.attempt;
+            self.close(&Error::TimedOut { after: attempt_timeout });
         }
     }
 
@@ -220,8 +220,8 @@ impl StreamDriver {
                 return self.close(&Error::Disconnected { endpoint, message });
             }
             Err(status) => {
-                let after = self.client.policy.attempt;
-                return self.close(&Error::from_status(&status, &endpoint, after));
+                let attempt_timeout = self.client.policy.attempt;
+                return self.close(&Error::from_status(&status, &endpoint, attempt_timeout));
             }
         };
         self.consecutive_failures = 0;
@@ -245,7 +245,7 @@ impl StreamDriver {
                 let not_leader = result.err().unwrap_or(Error::Closed);
                 self.close(&not_leader);
                 self.next_endpoint =
-                    self.client.record_failure(self.partition, &leader, Target::Leader(leader.clone()));
+                    self.client.reroute_after_failure(self.partition, &leader, Target::Leader(leader.clone()));
                 self.reopen_at = now;
             }
             // The window retries the item itself, or no longer has it (`Unknown`).
@@ -262,7 +262,7 @@ impl StreamDriver {
         // Queue the items first: a server may send its headers only after it has read a message.
         self.send_unsent_items(&requests);
         let opened = async {
-            let mut service = scheduler_service(self.client.inner.channel(&endpoint)?);
+            let mut service = scheduler_service(self.client.inner.connection_to(&endpoint)?);
             open_stream(&endpoint, timeout, service.schedule_stream(ReceiverStream::new(outbound))).await
         };
         match opened.await {
@@ -290,7 +290,7 @@ impl StreamDriver {
             Some(leader) => Target::Leader(leader.to_owned()),
             None => Target::Other,
         };
-        self.next_endpoint = self.client.record_failure(self.partition, endpoint, target);
+        self.next_endpoint = self.client.reroute_after_failure(self.partition, endpoint, target);
         let wait = match self.consecutive_failures {
             1 => Duration::ZERO,
             failures => self.client.policy.backoff.delay(failures - 1, rand::random()),

@@ -78,13 +78,13 @@ impl Client {
     pub(crate) fn fill_schedule_defaults(&self, request: &mut ScheduleRequest) {
         if request.has_links() {
             self.fill_namespace(&mut request.namespace);
-            self.generate_ids_for_linked_triggers(request);
+            self.generate_tagged_ids_for_links(request);
         } else {
-            self.fill_namespace_and_id(&mut request.namespace, &mut request.id);
+            self.fill_namespace_and_request_id(&mut request.namespace, &mut request.id);
         }
         // Only a request that may replace an existing trigger uses its request id.
         if request.replaces() {
-            self.fill_namespace_and_id(&mut request.namespace, &mut request.request_id);
+            self.fill_namespace_and_request_id(&mut request.namespace, &mut request.request_id);
         }
     }
 

@@ -56,7 +56,7 @@ impl Watch {
                 Err(failed) => failed,
             };
             self.stream = None;
-            self.reconnect.back_off(&endpoint, failure).await?;
+            self.reconnect.back_off_or_give_up(&endpoint, failure).await?;
         }
     }
 
@@ -78,7 +78,7 @@ impl Watch {
             None => {
                 let partition = match self.request.id.as_str() {
                     "" => None,
-                    id => self.reconnect.client.options_for_id(&self.request.namespace, id).partition,
+                    id => self.reconnect.client.call_options_for_id(&self.request.namespace, id).partition,
                 };
                 let request = self.request.clone();
                 let open = |channel: Connection| async move { scheduler_service(channel).watch(request).await };

@@ -34,7 +34,7 @@ impl Client {
         endpoint: &str,
         requests: impl Stream<Item = WorkRequest> + Send + 'static,
     ) -> Result<WorkStream, Error> {
-        let mut service = service(self.inner.channel(endpoint)?);
+        let mut service = service(self.inner.connection_to(endpoint)?);
         // `policy.attempt` is the timeout of one attempt.
         let inner = open_stream(endpoint, self.policy.attempt, service.work(requests)).await?;
         Ok(WorkStream { endpoint: endpoint.to_owned(), inner })

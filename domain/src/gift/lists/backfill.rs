@@ -7,7 +7,7 @@ use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 
-use super::backfill_progress::{BACKFILL_KEY, CLEANUP_KEY, PassProgress, read_progress};
+use super::backfill_progress::{BACKFILL_PROGRESS_KEY, CLEANUP_PROGRESS_KEY, PassProgress, read_progress};
 use super::{phone_index, time_index};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
@@ -22,7 +22,7 @@ const GIFTS_PER_COMMAND: usize = 200;
 /// Adds the partition's next gifts, in all namespaces, to the indexes by send time and by phone number. It answers
 /// whether the indexes are complete.
 #[derive(Clone, Copy, Debug)]
-pub struct IndexBackfill;
+pub struct IndexBackfillBusiness;
 
 /// Brings the partition's next gifts up to feature level 4, and answers whether all gifts are done. For each gift, it:
 ///
@@ -30,16 +30,16 @@ pub struct IndexBackfill;
 /// - clears the mark "undelivered" if the recipient has received the gift's URL;
 /// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
-pub struct Level4Cleanup;
+pub struct Level4CleanupBusiness;
 
-impl Business for IndexBackfill {
-    const NUMBER: u32 = 11;
+impl Business for IndexBackfillBusiness {
+    const ID_IN_LOG: u32 = 11;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = ();
     type Answer = bool;
 
     fn apply(cx: &mut Context, (): ()) -> Result<CommandOutcome<bool>, DomainError> {
-        advance_pass(cx, BACKFILL_KEY, index_gift)
+        advance_pass(cx, BACKFILL_PROGRESS_KEY, index_gift)
     }
 }
 
@@ -48,14 +48,14 @@ fn index_gift(cx: &mut Context, gift: Gift) -> Result<(), DomainError> {
     phone_index::add(cx, &gift)
 }
 
-impl Business for Level4Cleanup {
-    const NUMBER: u32 = 19;
+impl Business for Level4CleanupBusiness {
+    const ID_IN_LOG: u32 = 19;
     const FEATURE_LEVEL: u32 = LEVEL_0_4;
     type Command = ();
     type Answer = bool;
 
     fn apply(cx: &mut Context, (): ()) -> Result<CommandOutcome<bool>, DomainError> {
-        advance_pass(cx, CLEANUP_KEY, clean_gift)
+        advance_pass(cx, CLEANUP_PROGRESS_KEY, clean_gift)
     }
 }
 

@@ -6,11 +6,11 @@ use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
 
-/// The key of the progress of [`IndexBackfill`](crate::gift::IndexBackfill).
-pub(super) const BACKFILL_KEY: &[u8] = &[keys::GIFT_BACKFILL];
+/// The key of the progress of [`IndexBackfillBusiness`](crate::gift::IndexBackfillBusiness).
+pub(super) const BACKFILL_PROGRESS_KEY: &[u8] = &[keys::GIFT_BACKFILL_PROGRESS];
 
-/// The key of the progress of [`Level4Cleanup`](crate::gift::Level4Cleanup).
-pub(super) const CLEANUP_KEY: &[u8] = &[keys::GIFT_BACKFILL, 1];
+/// The key of the progress of [`Level4CleanupBusiness`](crate::gift::Level4CleanupBusiness).
+pub(super) const CLEANUP_PROGRESS_KEY: &[u8] = &[keys::GIFT_BACKFILL_PROGRESS, 1];
 
 /// The stored progress of a pass.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -29,10 +29,10 @@ pub(super) fn read_progress(rows: &dyn Read, key: &[u8]) -> Result<PassProgress,
 
 /// Returns whether every gift of the partition is in the indexes, now and from now on.
 pub fn is_index_backfill_complete(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(read_progress(rows, BACKFILL_KEY)?.is_complete)
+    Ok(read_progress(rows, BACKFILL_PROGRESS_KEY)?.is_complete)
 }
 
-/// Returns whether [`Level4Cleanup`](crate::gift::Level4Cleanup) has finished in the partition.
+/// Returns whether [`Level4CleanupBusiness`](crate::gift::Level4CleanupBusiness) has finished in the partition.
 pub fn is_level_4_cleanup_complete(rows: &dyn Read) -> Result<bool, StoreError> {
-    Ok(read_progress(rows, CLEANUP_KEY)?.is_complete)
+    Ok(read_progress(rows, CLEANUP_PROGRESS_KEY)?.is_complete)
 }

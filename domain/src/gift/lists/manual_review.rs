@@ -31,7 +31,7 @@ impl Gift {
 
 /// Removes a gift from the review list, unless its recipient's link was lost in a restore from backup. Such a gift is
 /// put on the list instead, without a notification, because a restore can leave thousands of them.
-pub(crate) fn end_review(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+pub(crate) fn end_review_unless_link_lost(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     if gift.is_link_lost_in_restore() && gift.state().is_held_by_recipient() {
         gift.needs_review = true;
         gift.trouble = LINK_LOST_REASON.to_owned();

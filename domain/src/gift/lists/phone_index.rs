@@ -2,15 +2,16 @@
 //! has the numbers of accounts of the Kakao messenger, and the recipient's id.
 //!
 //! Each such number or id is a search *term*. A gift has an empty row for each of its terms, so every change of its
-//! people must go through [`change_parties`]. Until the [backfill](super::backfill) has finished in a partition,
-//! queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays valid.
+//! people must go through [`change_parties_and_reindex`]. Until the [backfill](super::backfill) has finished in a
+//! partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays
+//! valid.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};
 
 use crate::base::context::Context;
 use crate::base::{keys, stored};
-use crate::gift::{Gift, Party, get, is_index_backfill_complete, is_phone, list, normalized_phone};
+use crate::gift::{Gift, Party, get, is_e164_phone, is_index_backfill_complete, list, normalized_phone};
 
 /// Returns the numbers by which searches and erasures find a sender or a recipient, in E.164.
 pub(crate) fn phones_of(party: &Party) -> impl Iterator<Item = String> {
@@ -28,7 +29,7 @@ pub(crate) fn kakao_phone(address: &str) -> Option<String> {
         Some(national) => format!("+82{national}"),
         None => normalized_phone(&compact).into_owned(),
     };
-    is_phone(&phone).then_some(phone)
+    is_e164_phone(&phone).then_some(phone)
 }
 
 /// Returns the term for a recipient's id. It cannot be a phone number.
@@ -52,12 +53,12 @@ fn index_keys(cx: &Context, gift: &Gift) -> Vec<Vec<u8>> {
     if cx.has_feature_level_4() {
         terms.extend(level_4_terms(gift));
     }
-    terms.iter().map(|term| keys::gift_of_phone(cx.namespace(), term, &gift.id)).collect()
+    terms.iter().map(|term| keys::gift_phone_index(cx.namespace(), term, &gift.id)).collect()
 }
 
 /// Adds the rows that a gift from before feature level 4 lacks.
 pub(crate) fn add_level_4_index_rows(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    level_4_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_of_phone(cx.namespace(), &term, &gift.id), &[]))
+    level_4_terms(gift).try_for_each(|term| cx.put_raw(&keys::gift_phone_index(cx.namespace(), &term, &gift.id), &[]))
 }
 
 /// Indexes a gift.
@@ -71,7 +72,7 @@ pub(crate) fn remove(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
 }
 
 /// Changes the sender or the recipient of a gift, and writes only the rows that differ.
-pub(crate) fn change_parties(
+pub(crate) fn change_parties_and_reindex(
     cx: &mut Context,
     gift: &mut Gift,
     change: impl FnOnce(&mut Gift),
@@ -121,7 +122,7 @@ fn list_by_term(
         return Ok(list(rows, namespace, after, max)?.into_iter().map(examine).collect());
     }
     // With an empty gift id, the key is the prefix of all rows of this term.
-    let prefix = keys::gift_of_phone(namespace, term, "");
+    let prefix = keys::gift_phone_index(namespace, term, "");
     // The appended 0 starts the range just after the id `after`. It ends at 0xff, a byte that no text contains.
     let from = [&prefix[..], after.as_bytes(), &[0]].concat();
     let to = [&prefix[..], &[0xff]].concat();

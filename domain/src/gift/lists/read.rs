@@ -30,7 +30,7 @@ pub fn get_with_prepared_secrets(
 fn merge_prepared_row(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Result<Option<GiftSecrets>, StoreError> {
     let prepared = if gift.state() == State::Reserved { PreparedGift::get(rows, namespace, &gift.id)? } else { None };
     match prepared {
-        Some(PreparedGift { first_turn_entry: None, secrets, .. }) => return Ok(secrets),
+        Some(PreparedGift { first_turn_start: None, secrets, .. }) => return Ok(secrets),
         Some(prepared) => prepared.merge_into(gift),
         None => {}
     }
@@ -39,12 +39,12 @@ fn merge_prepared_row(rows: &dyn Read, namespace: &str, gift: &mut Gift) -> Resu
 
 /// Returns the gift of a link, by the hash of its token. The link may be an earlier recipient's.
 pub fn get_by_link_hash(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    get_by_index_key(rows, namespace, &keys::gift_of_link(namespace, hash))
+    get_by_index_key(rows, namespace, &keys::gift_link_index(namespace, hash))
 }
 
 /// Returns the gift of a code, by the hash of the code.
 pub fn get_by_code_hash(rows: &dyn Read, namespace: &str, hash: &[u8]) -> Result<Option<Gift>, StoreError> {
-    get_by_index_key(rows, namespace, &keys::gift_of_code(namespace, hash))
+    get_by_index_key(rows, namespace, &keys::gift_code_index(namespace, hash))
 }
 
 fn get_by_index_key(rows: &dyn Read, namespace: &str, key: &[u8]) -> Result<Option<Gift>, StoreError> {
@@ -73,13 +73,13 @@ pub fn list_by_sender(
     before: u64,
     max: usize,
 ) -> Result<Vec<Gift>, StoreError> {
-    let start = keys::gifts_of_sender_prefix(namespace, sender);
+    let start = keys::gift_sender_index_prefix(namespace, sender);
     let mut end = start.clone();
     // Nine bytes sort after every eight-byte generation.
     end.extend_from_slice(&[0xff; 9]);
     let from = match before {
         0 => start,
-        before => keys::gift_of_sender(namespace, sender, Generation::from_number(before.saturating_sub(1))),
+        before => keys::gift_sender_index(namespace, sender, Generation::from_number(before.saturating_sub(1))),
     };
     list_from_index(rows, namespace, &from, &end, max, |_, value| decode_id(value).map(str::to_owned))
 }

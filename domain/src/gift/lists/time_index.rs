@@ -13,17 +13,17 @@ use scheduler::time::Timestamp;
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 use crate::gift::{Gift, get, is_index_backfill_complete, list};
-use crate::ledger::Day;
+use crate::ledger::KoreanDay;
 
 /// The most days with gifts that a query merges. Each costs a seek, so a longer period reads all gifts instead.
 const MERGED_DAYS_MAX: usize = 100;
 
 fn day_of(ms: u64) -> u32 {
-    Day::containing(Timestamp::from_millis(ms)).0
+    KoreanDay::containing(Timestamp::from_millis(ms)).0
 }
 
 pub(crate) fn key(namespace: &str, gift: &Gift) -> Vec<u8> {
-    keys::gift_of_day(namespace, day_of(gift.send_at), &gift.id)
+    keys::gift_day_index(namespace, day_of(gift.send_at), &gift.id)
 }
 
 /// Indexes a gift under its current send time.
@@ -75,8 +75,8 @@ fn days_with_gifts(rows: &dyn Read, namespace: &str, period: &Range<u64>) -> Res
     if period.is_empty() {
         return Ok(Some(days));
     }
-    let end = keys::gift_of_day(namespace, day_of(period.end - 1).saturating_add(1), "");
-    let mut from = keys::gift_of_day(namespace, day_of(period.start), "");
+    let end = keys::gift_day_index(namespace, day_of(period.end - 1).saturating_add(1), "");
+    let mut from = keys::gift_day_index(namespace, day_of(period.start), "");
     while days.len() <= MERGED_DAYS_MAX {
         let mut next_day = None;
         if from < end {
@@ -87,7 +87,7 @@ fn days_with_gifts(rows: &dyn Read, namespace: &str, period: &Range<u64>) -> Res
         }
         let Some(day) = next_day.transpose()? else { return Ok(Some(days)) };
         days.push(day);
-        from = keys::gift_of_day(namespace, day + 1, "");
+        from = keys::gift_day_index(namespace, day + 1, "");
     }
     Ok(None)
 }
@@ -102,7 +102,7 @@ fn merge_day(
     lowest_ids: &mut BTreeMap<String, u64>,
 ) -> Result<(), StoreError> {
     // The appended zero byte starts the scan just after that gift's key.
-    let from = [keys::gift_of_day(namespace, day, after), vec![0]].concat();
+    let from = [keys::gift_day_index(namespace, day, after), vec![0]].concat();
     // Returns whether a later id of this day can still be among the lowest.
     let mut add_row = |key: &[u8], value: &[u8]| -> Result<bool, StoreError> {
         let (_, id) = parse_key(key)?;
@@ -116,7 +116,7 @@ fn merge_day(
         Ok(true)
     };
     let mut should_continue = Ok(true);
-    rows.scan(&from, &keys::gift_of_day(namespace, day + 1, ""), &mut |key, value| {
+    rows.scan(&from, &keys::gift_day_index(namespace, day + 1, ""), &mut |key, value| {
         should_continue = add_row(key, value);
         stored::continue_if(matches!(should_continue, Ok(true)))
     })?;

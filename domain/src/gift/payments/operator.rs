@@ -9,7 +9,7 @@ use crate::base::context::Context;
 use crate::base::idempotency::IdempotentRequest;
 use crate::base::refusal::Refusal;
 
-use crate::gift::{Gift, add_event, end_review, find, get, save};
+use crate::gift::{Gift, add_history_event, end_review_unless_link_lost, find, get, save};
 
 /// The age from which a payment without a result counts as stalled. By then, executors would have used up their
 /// attempts to ask the provider for the result.
@@ -20,7 +20,7 @@ fn get_gift(cx: &Context, id: &str) -> Result<Gift, DomainError> {
 }
 
 /// Returns whether the gift was reserved so long ago that its payment should have a result.
-pub(crate) fn is_stalled(cx: &Context, id: &str) -> Result<bool, DomainError> {
+pub(crate) fn is_payment_stalled(cx: &Context, id: &str) -> Result<bool, DomainError> {
     Ok(cx.now() >= Timestamp::from_millis(get_gift(cx, id)?.created_at).after(STALLED_AFTER))
 }
 
@@ -48,8 +48,8 @@ pub(crate) fn record_decision(
 ) -> Result<Gift, DomainError> {
     let mut gift = find(cx, id)?;
     request.remember(cx, id, &mut gift.recent_requests)?;
-    add_event(cx, &mut gift, description);
-    end_review(cx, &mut gift)?;
+    add_history_event(cx, &mut gift, description);
+    end_review_unless_link_lost(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(gift)
 }

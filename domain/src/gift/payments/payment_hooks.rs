@@ -21,7 +21,12 @@ impl payment::PaymentHooks for GiftPaymentHooks {
     }
 
     /// `was_captured` means that a wrong amount was captured, or came too late, and is being refunded.
-    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<Gift, DomainError> {
+    fn handle_payment_failed(
+        &self,
+        cx: &mut Context,
+        payment: &Payment,
+        was_captured: bool,
+    ) -> Result<Gift, DomainError> {
         reserve::handle_unpaid(cx, payment, was_captured)
     }
 
@@ -51,8 +56,8 @@ impl payment::PaymentHooks for GiftPaymentHooks {
     }
 
     /// Returns whether the gift was reserved so long ago that its payment should have a result.
-    fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
-        operator::is_stalled(cx, &payment.id)
+    fn is_payment_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
+        operator::is_payment_stalled(cx, &payment.id)
     }
 
     fn answer_if_duplicate(

@@ -75,7 +75,7 @@ fn mark_sender_erased(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainErr
     gift.sender_erased = true;
     // From feature level 4 on, `save` removes the sender's data.
     if gift.state().is_held_by_recipient() && !cx.has_feature_level_4() {
-        phone_index::change_parties(cx, gift, Gift::erase_sender)?;
+        phone_index::change_parties_and_reindex(cx, gift, Gift::erase_sender)?;
     }
     Ok(())
 }

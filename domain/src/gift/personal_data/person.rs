@@ -45,7 +45,7 @@ impl PersonIdentifier {
 
     /// Returns up to [`ERASE_GIFTS_MAX`] of the person's gifts, and the cursor to pass as `after` if there may be more.
     /// `after` is empty at first.
-    pub fn find_gifts(
+    pub fn find_page_of_gifts(
         &self,
         rows: &dyn Read,
         namespace: &str,

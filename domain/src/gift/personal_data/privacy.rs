@@ -37,22 +37,22 @@ pub enum PrivacyAction {
 }
 
 impl Business for GiftPrivacyBusiness {
-    const NUMBER: u32 = 9;
+    const ID_IN_LOG: u32 = 9;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = PrivacyCommand;
     type Answer = bool;
 
     fn apply(cx: &mut Context, command: PrivacyCommand) -> Result<CommandOutcome<bool>, DomainError> {
         let is_complete = match command.kind {
-            Some(PrivacyAction::SetRetention(keep_days)) => retention::set(cx, keep_days).map(|()| true),
-            Some(PrivacyAction::Delete(command)) => retention::delete(cx, &command),
+            Some(PrivacyAction::SetRetention(keep_days)) => retention::set_keep_days(cx, keep_days).map(|()| true),
+            Some(PrivacyAction::Delete(command)) => retention::delete_gifts_past_retention(cx, &command),
             Some(PrivacyAction::Erase(command)) => erase::erase(cx, &command),
             None => Err(DomainError::Halt("a privacy command that this build does not know".to_owned())),
         };
         is_complete.map(CommandOutcome::applied)
     }
 
-    fn extra_trigger_count(command: &PrivacyCommand) -> usize {
+    fn extra_triggers_max(command: &PrivacyCommand) -> usize {
         match &command.kind {
             // Erasing from a prepared gift first *settles* it: its second row is merged into the gift's row, which may
             // schedule triggers.

@@ -86,9 +86,9 @@ impl Gift {
             sender: _, recipient: _, message: _, events: _, reservation_fingerprint: _,
             // No personal data.
             id: _, product: _, send_at: _, send_at_local: _, state: _, secrets: _, expires_at: _, remind_at: _, transferred: _,
-            recent_requests: _, version: _, created_generation: _, created_at: _, send_trigger_id: _, lifetime_timer_id: _, holder_number: _,
-            shop: _, next_reminder_index: _, is_cancel_requested: _, has_failed_unpaid: _, is_link_undelivered: _, sender_erased: _,
-            restored_at: _, recipient_erased: _, former_recipient_erased: _, resent_at: _, has_link_arrived: _, restore_marks: _,
+            recent_requests: _, version: _, created_generation: _, created_at: _, send_trigger_id: _, reminder_or_expiry_trigger_id: _, holder_number: _,
+            shop: _, next_reminder_index: _, is_cancel_requested: _, has_failed_without_capture: _, is_link_undelivered: _, sender_erased: _,
+            restored_while_due_at: _, recipient_erased: _, former_recipient_erased: _, recent_resend_times: _, has_link_arrived: _, restore_marks: _,
             redemption: _,
         } = self;
         #[rustfmt::skip]
@@ -97,7 +97,7 @@ impl Gift {
             // Their errors are never a provider's text.
             attempt_in_flight: _, accepted_attempt: _,
             // No personal data.
-            round: _, failed_rounds: _, outage_since: _, turn_count: _, newest_turn_nonce: _, was_resumed: _, resumed_attempt_nonce: _,
+            retry_round: _, failed_rounds: _, outage_since: _, turn_count: _, newest_turn_nonce: _, was_resumed: _, resumed_attempt_nonce: _,
         }) = sending else { return };
         for SendAttempt { error, channel: _, at: _, provider_id: _, is_account_error: _ } in rejected {
             error.clear();
@@ -115,7 +115,7 @@ pub(crate) fn remove_erased_people(cx: &mut Context, gift: &mut Gift) -> Result<
         return remove_erased_people_before_level_4(cx, gift);
     }
     let before = gift.clone();
-    phone_index::change_parties(cx, gift, Gift::overwrite_erased_people)?;
+    phone_index::change_parties_and_reindex(cx, gift, Gift::overwrite_erased_people)?;
     let has_changed = *gift != before;
     if has_changed {
         gift.version = cx.generation().number();
@@ -128,21 +128,25 @@ fn remove_erased_people_before_level_4(cx: &mut Context, gift: &mut Gift) -> Res
         return Ok(());
     }
     if gift.sender_erased {
-        phone_index::change_parties(cx, gift, Gift::erase_sender)?;
+        phone_index::change_parties_and_reindex(cx, gift, Gift::erase_sender)?;
     }
     if cx.has_feature_level_3() {
-        phone_index::change_parties(cx, gift, Gift::erase_recipient)?;
+        phone_index::change_parties_and_reindex(cx, gift, Gift::erase_recipient)?;
     } else {
         gift.recipient = Some(gift.recipient().without_personal_data());
     }
-    notification::erase_addressees(cx, &gift.id)
+    notification::erase_addressees_before_level_4(cx, &gift.id)
 }
 
 /// Gives a gift another recipient. From feature level 4 on, nothing of the former one stays.
-pub(crate) fn replace_recipient(cx: &mut Context, gift: &mut Gift, new_recipient: Party) -> Result<(), DomainError> {
+pub(crate) fn replace_and_erase_former_recipient(
+    cx: &mut Context,
+    gift: &mut Gift,
+    new_recipient: Party,
+) -> Result<(), DomainError> {
     let is_replaced = *gift.recipient() != new_recipient;
     let may_be_same = may_be_same_person(gift.recipient(), &new_recipient);
-    phone_index::change_parties(cx, gift, |gift| gift.recipient = Some(new_recipient))?;
+    phone_index::change_parties_and_reindex(cx, gift, |gift| gift.recipient = Some(new_recipient))?;
     if !is_replaced || !cx.has_feature_level_4() {
         return Ok(());
     }
@@ -174,7 +178,7 @@ pub(crate) fn upgrade_to_level_4(cx: &mut Context, gift: &mut Gift) -> Result<bo
     if gift.holder_number > 1 {
         gift.clear_send_errors();
     }
-    phone_index::change_parties(cx, gift, Gift::overwrite_erased_people)?;
+    phone_index::change_parties_and_reindex(cx, gift, Gift::overwrite_erased_people)?;
     let has_changed = *gift != before;
     if redact_related_rows(cx, gift)? || has_changed {
         cx.request_scrub()?;
@@ -224,7 +228,7 @@ fn redact_related_rows(cx: &mut Context, gift: &Gift) -> Result<bool, DomainErro
         && let Some(payload) = cx.trigger_payload(&gift.send_trigger_id)?
     {
         // The payload stays the same. This only clears the trigger's last error, which may quote an address.
-        has_changed |= cx.redact_trigger(&gift.send_trigger_id, payload)?;
+        has_changed |= cx.redact_trigger_payload(&gift.send_trigger_id, payload)?;
     }
     if gift.sender_erased
         && gift.has_ended()

@@ -115,7 +115,7 @@ pub fn scan_pre_transfer_links(
 }
 
 /// Sets the namespace's retention. 0 keeps gifts forever.
-pub(crate) fn set(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
+pub(crate) fn set_keep_days(cx: &mut Context, keep_days: u32) -> Result<(), DomainError> {
     let key = keys::gift_retention(cx.namespace());
     if keep_days == 0 {
         return cx.delete(&key);
@@ -135,7 +135,7 @@ fn check_days(keep_days: u32) -> Result<(), Refusal> {
 
 /// Deletes the listed gifts that are past the retention. Returns false if it stopped at the limit of idempotency
 /// records, so that the command must be repeated.
-pub(crate) fn delete(cx: &mut Context, command: &DeleteGifts) -> Result<bool, DomainError> {
+pub(crate) fn delete_gifts_past_retention(cx: &mut Context, command: &DeleteGifts) -> Result<bool, DomainError> {
     check_days(command.keep_days)?;
     if command.gifts.len() > DELETE_GIFTS_MAX {
         return Err(Refusal::invalid("gifts", format!("at most {DELETE_GIFTS_MAX}")).into());
@@ -157,15 +157,16 @@ pub(crate) fn delete(cx: &mut Context, command: &DeleteGifts) -> Result<bool, Do
 
 fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> Result<(), DomainError> {
     let namespace = cx.namespace();
-    let mut secret_keys = vec![keys::gift_of_link(namespace, pre_transfer_link_hash)];
-    if let Some((link, code)) = gift.secrets.as_ref().and_then(crate::gift::GiftSecrets::link_and_code) {
-        secret_keys.extend([keys::gift_of_link(namespace, &link.hash), keys::gift_of_code(namespace, &code.hash)]);
+    let mut secret_keys = vec![keys::gift_link_index(namespace, pre_transfer_link_hash)];
+    if let Some((link, code)) = gift.secrets.as_ref().and_then(crate::gift::GiftSecrets::link_and_code_if_valid) {
+        secret_keys
+            .extend([keys::gift_link_index(namespace, &link.hash), keys::gift_code_index(namespace, &code.hash)]);
     }
     // After a restore from backup, the gift may also have the link and the code that it had before.
     if let Some(restored) = &gift.restore_marks {
         secret_keys.extend([
-            keys::gift_of_link(namespace, &restored.pre_restore_link_hash),
-            keys::gift_of_code(namespace, &restored.pre_restore_code_hash),
+            keys::gift_link_index(namespace, &restored.pre_restore_link_hash),
+            keys::gift_code_index(namespace, &restored.pre_restore_code_hash),
         ]);
     }
     for key in secret_keys {
@@ -183,7 +184,11 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
     }
     payment::archive_and_delete(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::gift_with_unknown_payment(namespace, &gift.id))?;
-    cx.delete(&keys::gift_of_sender(namespace, &gift.sender().id, Generation::from_number(gift.created_generation)))?;
+    cx.delete(&keys::gift_sender_index(
+        namespace,
+        &gift.sender().id,
+        Generation::from_number(gift.created_generation),
+    ))?;
     time_index::remove(cx, gift)?;
     phone_index::remove(cx, gift)?;
     cx.delete(&keys::gift(namespace, &gift.id))?;

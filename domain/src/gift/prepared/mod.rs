@@ -30,10 +30,10 @@ use scheduler::upgrade::LEVEL_0_3;
 pub use command::{BeginFirstTurn, Command, Prepare};
 pub use record::PreparedGift;
 pub use search::{UnsettledGift, busy_minutes, gifts_to_prepare, list_prepared, list_unsettled};
-pub(crate) use transitions::record_sent;
 pub(super) use transitions::settle;
+pub(crate) use transitions::try_record_first_send;
 
-use super::{GiftSecrets, Secret, SendTurn};
+use super::{GiftSecrets, HashedAndEncryptedSecret, SendTurn};
 use crate::base::business::{Business, CommandOutcome};
 use crate::base::context::Context;
 use crate::base::keys;
@@ -67,7 +67,7 @@ pub struct GrantedTurn {
     #[prost(uint64, tag = "3")]
     begun_at: u64,
     #[prost(message, optional, tag = "4")]
-    pub link: Option<Secret>,
+    pub link: Option<HashedAndEncryptedSecret>,
 }
 
 impl GrantedTurn {
@@ -79,7 +79,7 @@ impl GrantedTurn {
 }
 
 impl Business for PreparedGiftBusiness {
-    const NUMBER: u32 = 12;
+    const ID_IN_LOG: u32 = 12;
     const FEATURE_LEVEL: u32 = LEVEL_0_3;
     type Command = Command;
     type Answer = Answer;
@@ -95,7 +95,7 @@ impl Business for PreparedGiftBusiness {
         }
         let mut granted = Vec::with_capacity(command.turns_to_begin.len());
         for (index, begin) in (0..).zip(command.turns_to_begin) {
-            granted.extend(transitions::begin(cx, begin)?.map(|row| GrantedTurn {
+            granted.extend(transitions::begin_first_turn(cx, begin)?.map(|row| GrantedTurn {
                 request_index: index,
                 channel: row.channel,
                 begun_at: cx.now().as_millis(),
@@ -108,7 +108,7 @@ impl Business for PreparedGiftBusiness {
         Ok(CommandOutcome::applied(Answer { granted }))
     }
 
-    fn extra_trigger_count(command: &Command) -> usize {
+    fn extra_triggers_max(command: &Command) -> usize {
         command.gift_ids_to_settle.len() * SETTLE_TRIGGERS_MAX
     }
 
@@ -116,9 +116,9 @@ impl Business for PreparedGiftBusiness {
         for Prepare { gift_id: gift, secrets } in &command.gifts_to_prepare {
             prefetch_key(keys::gift(namespace, gift));
             prefetch_key(keys::prepared_gift(namespace, gift));
-            if let Some((link, code)) = secrets.as_ref().and_then(GiftSecrets::link_and_code) {
-                prefetch_key(keys::gift_of_link(namespace, &link.hash));
-                prefetch_key(keys::gift_of_code(namespace, &code.hash));
+            if let Some((link, code)) = secrets.as_ref().and_then(GiftSecrets::link_and_code_if_valid) {
+                prefetch_key(keys::gift_link_index(namespace, &link.hash));
+                prefetch_key(keys::gift_code_index(namespace, &code.hash));
             }
         }
         for begin in &command.turns_to_begin {

@@ -3,7 +3,7 @@
 use scheduler::store::{Read, StoreError};
 
 use crate::base::{keys, stored};
-use crate::gift::record::{SENDING_STARTED_EVENT, sent_event};
+use crate::gift::record::{SENDING_STARTED_EVENT, sent_event_text};
 use crate::gift::sending::channels::skipped_channel_rejection;
 use crate::gift::{Event, Gift, GiftSecrets, SendAttempt, SendProgress, State};
 use crate::notification::Channel;
@@ -26,7 +26,7 @@ pub struct PreparedGift {
     pub secrets: Option<GiftSecrets>,
     /// The start of the first turn.
     #[prost(message, optional, tag = "6")]
-    pub first_turn_entry: Option<LogEntryRef>,
+    pub first_turn_start: Option<LogEntryRef>,
     /// The expiry and the reminders are set with the turn.
     #[prost(uint64, tag = "7")]
     pub expires_at: u64,
@@ -70,7 +70,7 @@ impl PreparedGift {
 
     /// Updates the stored gift to what it would be if it had been sent without preparation, except for its triggers.
     pub(in crate::gift) fn merge_into(self, gift: &mut Gift) {
-        let Some(begun) = self.first_turn_entry else { return };
+        let Some(begun) = self.first_turn_start else { return };
         let rejected = self.skipped_channels().map(|channel| skipped_channel_rejection(channel, begun.at)).collect();
         let mut record_transition = |LogEntryRef { at, log_index }: LogEntryRef, state: State, description: String| {
             gift.state = state.into();
@@ -78,11 +78,11 @@ impl PreparedGift {
             SendAttempt { channel: self.channel, at, ..SendAttempt::default() }
         };
         let begun = record_transition(begun, State::Sending, SENDING_STARTED_EVENT.to_owned());
-        let sent = self.sent_entry.map(|sent| record_transition(sent, State::Sent, sent_event(self.channel())));
+        let sent = self.sent_entry.map(|sent| record_transition(sent, State::Sent, sent_event_text(self.channel())));
         let sent = sent.map(|sent| SendAttempt { provider_id: self.provider_id, ..sent });
         let begun = sent.is_none().then_some(begun);
         gift.send_progress = Some(SendProgress {
-            round: 1,
+            retry_round: 1,
             turn_count: 1,
             attempt_in_flight: begun,
             rejected_attempts: rejected,

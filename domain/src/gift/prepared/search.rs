@@ -24,7 +24,10 @@ pub struct UnsettledGift {
 impl Gift {
     /// Returns whether the gift waits for its send time, was not marked by a restore from backup, and needs no review.
     pub(super) fn can_be_prepared(&self, now: Timestamp) -> bool {
-        self.state() == State::Reserved && now.as_millis() < self.send_at && self.restored_at == 0 && !self.needs_review
+        self.state() == State::Reserved
+            && now.as_millis() < self.send_at
+            && self.restored_while_due_at == 0
+            && !self.needs_review
     }
 }
 
@@ -37,9 +40,9 @@ pub fn busy_minutes(
     triggers_min: u64,
 ) -> Result<Vec<Timestamp>, StoreError> {
     let mut busy = Vec::new();
-    let mut minute = scheduler::keys::minute_of(now).after(MINUTE);
+    let mut minute = scheduler::keys::start_of_minute(now).after(MINUTE);
     while minute.after(MINUTE) <= now.after(EDIT_CUTOFF_BEFORE_SEND) {
-        if read::minute_count(rows, minute, lane)? >= triggers_min {
+        if read::count_due_in_minute(rows, minute, lane)? >= triggers_min {
             busy.push(minute);
         }
         minute = minute.after(MINUTE);
@@ -56,7 +59,7 @@ pub fn gifts_to_prepare(
     now: Timestamp,
     max: usize,
 ) -> Result<(Vec<Gift>, Option<Position>), StoreError> {
-    let end = scheduler::keys::minute_of(from.due).after(MINUTE);
+    let end = scheduler::keys::start_of_minute(from.due).after(MINUTE);
     let send_triggers = read::ids_due_before(rows, lane, from, end, max)?;
     let mut gifts = Vec::with_capacity(send_triggers.len());
     for parsed_id in send_triggers.iter().filter_map(|(_, id)| triggers::parse_id(id)) {
@@ -85,7 +88,7 @@ pub fn list_prepared(rows: &dyn Read, max: usize) -> Result<Vec<(String, String,
     let mut gifts = Vec::new();
     rows.scan(&[keys::PREPARED_GIFT], &[keys::PREPARED_GIFT + 1], &mut |key, value| {
         let row = stored::decode("prepared gift", value);
-        gifts.push(row.map(|row| (keys::namespace_of(key), keys::text_fields(key).0, row)));
+        gifts.push(row.map(|row| (keys::namespace_of(key), keys::two_texts_after_namespace(key).0, row)));
         stored::continue_if(gifts.len() < max)
     })?;
     gifts.into_iter().collect()

@@ -32,7 +32,7 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
     let row = PreparedGift {
         version: gift.version,
         send_at: gift.send_at,
-        price_won: gift.price(),
+        price_won: gift.price_won(),
         channel: channel.into(),
         secrets: Some(secrets),
         ..PreparedGift::default()
@@ -41,9 +41,9 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
 }
 
 /// Begins the first turn, and returns the new row. Returns `None` if the gift cannot get its turn in this way.
-pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
+pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
     let Some(mut row) = load_prepared_row(cx, &command.gift_id)? else { return Ok(None) };
-    let is_ready = row.first_turn_entry.is_none()
+    let is_ready = row.first_turn_start.is_none()
         && row.version == command.expected_version
         && row.send_at <= cx.now().as_millis();
     if !is_ready || validate::check_expiry_and_reminders(cx, command.expires_at, &command.remind_at).is_err() {
@@ -61,7 +61,7 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
     if injected_bugs::is_enabled(Bug::GrantsUnloggedTurn) {
         return Ok(Some(row));
     }
-    row.first_turn_entry = Some(current_entry(cx));
+    row.first_turn_start = Some(current_entry(cx));
     row.expires_at = command.expires_at;
     row.remind_at = command.remind_at;
     // The gift's money moves through three ledger accounts: paid but not sent, being sent, and delivered.
@@ -72,9 +72,9 @@ pub(super) fn begin(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<
 
 /// Records that the first turn of a prepared gift has sent it. Returns false if the report is about anything else, such
 /// as a retry round after the first.
-pub(crate) fn record_sent(cx: &mut Context, report: &ReportSent) -> Result<bool, DomainError> {
+pub(crate) fn try_record_first_send(cx: &mut Context, report: &ReportSent) -> Result<bool, DomainError> {
     let is_in_turn =
-        |row: &PreparedGift| row.first_turn_entry.is_some() && row.sent_entry.is_none() && report.round == 1;
+        |row: &PreparedGift| row.first_turn_start.is_some() && row.sent_entry.is_none() && report.round == 1;
     let Some(mut row) = load_prepared_row(cx, &report.gift)?.filter(is_in_turn) else { return Ok(false) };
     row.sent_entry = Some(current_entry(cx));
     row.channel = report.channel().into();
@@ -117,7 +117,7 @@ pub(in crate::gift) fn settle(cx: &mut Context, gift: &mut Gift) -> Result<(), D
 
 fn merge_into_gift(cx: &mut Context, gift: &mut Gift, row: PreparedGift) -> Result<(), DomainError> {
     cx.delete(&keys::prepared_gift(cx.namespace(), &gift.id))?;
-    if row.first_turn_entry.is_none() {
+    if row.first_turn_start.is_none() {
         return secrets::remove_from_indexes(cx, row.secrets.as_ref().unwrap_or(&GiftSecrets::default()));
     }
     row.merge_into(gift);

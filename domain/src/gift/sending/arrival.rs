@@ -18,13 +18,13 @@ pub(crate) const REDIRECTED_EVENT: &str = "its link reached nobody, it goes to a
 pub(crate) const CORRECTED_EVENT: &str = "the recipient's number was corrected by the seller";
 
 /// Records that the current holder has the link.
-pub(crate) fn mark_arrived(cx: &Context, gift: &mut Gift) {
+pub(crate) fn mark_link_arrived(cx: &Context, gift: &mut Gift) {
     // The flag is stored only from feature level 4 on.
     gift.has_link_arrived = cx.has_feature_level_4();
 }
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
-pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
+pub(crate) fn holder_provably_has_link(cx: &Context, gift: &Gift) -> bool {
     // Earlier releases recorded only the acceptance. A later holder inherits that state without accepting.
     let has_accepted = || {
         gift.state() == State::Accepted
@@ -35,14 +35,14 @@ pub(crate) fn is_proven(cx: &Context, gift: &Gift) -> bool {
 
 /// Returns whether the link has arrived, or is in a message that has neither failed nor stayed unconfirmed for a day.
 /// Always false below feature level 4.
-pub(crate) fn is_likely(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
+pub(crate) fn holder_likely_has_link(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
     let unconfirmed_count = events_of_current_holder(gift).filter(|event| event.what == UNCONFIRMED_EVENT).count();
-    Ok(is_proven(cx, gift) || count_unfailed_messages(cx, gift)? > unconfirmed_count)
+    Ok(holder_provably_has_link(cx, gift) || count_unfailed_messages(cx, gift)? > unconfirmed_count)
 }
 
 /// Returns whether the link has arrived, or may still arrive. Always false below feature level 4.
-pub(crate) fn is_possible(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
-    Ok(is_proven(cx, gift) || count_unfailed_messages(cx, gift)? > 0)
+pub(crate) fn link_may_reach_holder(cx: &Context, gift: &Gift) -> Result<bool, DomainError> {
+    Ok(holder_provably_has_link(cx, gift) || count_unfailed_messages(cx, gift)? > 0)
 }
 
 /// Counts the messages with the current link that a provider accepted and has not reported as failed.
@@ -50,7 +50,7 @@ fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainErr
     if !cx.has_feature_level_4() {
         return Ok(0);
     }
-    let original = gift.original_message();
+    let original = gift.accepted_attempt_with_current_link();
     // The gift's own message, as opposed to the later notifications.
     let has_original =
         original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());

@@ -15,9 +15,9 @@ use crate::base::context::Context;
 use crate::gift::timers::schedule_delivery_check;
 use crate::notification::{self, Channel, Notification, NotificationKind, NotificationReport, NotificationStatus};
 
-use super::send::OUTAGE_MAX;
+use super::send::PROVIDER_OUTAGE_WAIT_MAX;
 use super::{arrival, undelivered};
-use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_event, load, notify, save};
+use crate::gift::{Gift, ResolveSend, SendCheckResult, State, add_history_event, load, notify, save};
 
 /// The error stored for a channel that accepted the message and did not deliver it.
 const NOT_DELIVERED: &str = "NOT_DELIVERED";
@@ -38,7 +38,7 @@ pub(crate) fn apply_notification_result(
 
 /// Updates the gift after a notification with its link was sent or became obsolete.
 fn after_link_notification(cx: &mut Context, id: &str, notification: &Notification) -> Result<(), DomainError> {
-    let delivers_gift = notification.news().delivers_gift();
+    let delivers_gift = notification.news().is_first_link_delivery();
     if !delivers_gift && !cx.has_feature_level_2() {
         return Ok(());
     }
@@ -105,9 +105,9 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
     let Some(kind) = kind.or(is_original.then_some(NotificationKind::Arrived)) else {
         return Ok(CommandOutcome::replayed(gift));
     };
-    let has_arrived = arrival::is_proven(cx, &gift);
-    if has_arrived && (is_original || gift.resent_at.is_empty()) {
-        add_event(cx, &mut gift, "a message has failed, but the recipient has the link");
+    let has_arrived = arrival::holder_provably_has_link(cx, &gift);
+    if has_arrived && (is_original || gift.recent_resend_times.is_empty()) {
+        add_history_event(cx, &mut gift, "a message has failed, but the recipient has the link");
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
@@ -115,19 +115,19 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
         |channels: &mut Vec<Channel>| channels.sort_by_key(|channel| failed_channels.contains(channel));
     // Both `notify` functions return whether they have scheduled a notification.
     if record_account_outage(cx, &mut gift, command)
-        && notify::send_with_adjusted_channels(cx, &gift, kind, try_failed_last)?
+        && notify::schedule_with_adjusted_channels(cx, &gift, kind, try_failed_last)?
     {
         save(cx, &mut gift)?;
         return Ok(CommandOutcome::applied(gift));
     }
     let has_next_channel =
-        gift.is_valid_at(cx.now()) && notify::send_excluding_channels(cx, &gift, kind, &failed_channels)?;
+        gift.expires_after(cx.now()) && notify::schedule_excluding_channels(cx, &gift, kind, &failed_channels)?;
     let description = if has_next_channel {
         "its message reached nobody, the next channel is tried"
     } else {
         "its message reached nobody"
     };
-    add_event(cx, &mut gift, description);
+    add_history_event(cx, &mut gift, description);
     save(cx, &mut gift)?;
     if !has_next_channel {
         gift = undelivered::mark_for_review(cx, &gift.id)?;
@@ -137,19 +137,19 @@ fn handle_failed(cx: &mut Context, mut gift: Gift, command: &ResolveSend) -> Res
 
 /// Records an error of the provider account as an outage. Returns whether the failed channels may be tried again.
 fn record_account_outage(cx: &Context, gift: &mut Gift, report: &ResolveSend) -> bool {
-    if !cx.has_feature_level_5() || !report.is_account_error || !gift.is_valid_at(cx.now()) {
+    if !cx.has_feature_level_5() || !report.is_account_error || !gift.expires_after(cx.now()) {
         return false;
     }
     let now = cx.now().as_millis();
     let sending = gift.send_progress.get_or_insert_default();
     let waited_ms = now.saturating_sub(sending.outage_since);
     // A message gets its report within about a day, so an older outage has ended.
-    if sending.outage_since == 0 || waited_ms > 3 * OUTAGE_MAX.as_millis() {
+    if sending.outage_since == 0 || waited_ms > 3 * PROVIDER_OUTAGE_WAIT_MAX.as_millis() {
         sending.outage_since = now;
-        add_event(cx, gift, "a provider is down, it waits");
+        add_history_event(cx, gift, "a provider is down, it waits");
         return true;
     }
-    waited_ms <= OUTAGE_MAX.as_millis()
+    waited_ms <= PROVIDER_OUTAGE_WAIT_MAX.as_millis()
 }
 
 /// Records that the holder has the link, if the delivered message contained the current one.
@@ -160,7 +160,7 @@ fn handle_delivered(cx: &mut Context, mut gift: Gift, provider_id: &str) -> Resu
     {
         return Ok(CommandOutcome::replayed(gift));
     }
-    arrival::mark_arrived(cx, &mut gift);
+    arrival::mark_link_arrived(cx, &mut gift);
     undelivered::clear_review_mark(cx, &mut gift)?;
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(gift))
@@ -171,7 +171,7 @@ fn message_has_current_link(cx: &Context, gift: &Gift, provider_id: &str) -> Res
     if provider_id.is_empty() {
         return Ok(false);
     }
-    let original = gift.original_message();
+    let original = gift.accepted_attempt_with_current_link();
     let is_original = original.is_some_and(|original| original.provider_id == provider_id && original.error.is_empty());
     Ok(is_original || notification::may_have_delivered_link(cx, &gift.id, gift.holder_number, provider_id)?)
 }
@@ -184,12 +184,14 @@ fn handle_unconfirmed(
     provider_id: &str,
 ) -> Result<CommandOutcome<Gift>, DomainError> {
     // A later holder can inherit the state ACCEPTED without ever seeing the link.
-    let holder_has_link = gift.state() == State::Accepted && gift.holder_number == 1 || arrival::is_proven(cx, &gift);
-    let awaits_delivery = gift.state().is_held_by_recipient() && !holder_has_link && !undelivered::is_marked(&gift);
+    let holder_has_link =
+        gift.state() == State::Accepted && gift.holder_number == 1 || arrival::holder_provably_has_link(cx, &gift);
+    let awaits_delivery =
+        gift.state().is_held_by_recipient() && !holder_has_link && !undelivered::is_link_undelivered(&gift);
     if !awaits_delivery || !message_has_current_link(cx, &gift, provider_id)? {
         return Ok(CommandOutcome::replayed(gift));
     }
-    add_event(cx, &mut gift, arrival::UNCONFIRMED_EVENT);
+    add_history_event(cx, &mut gift, arrival::UNCONFIRMED_EVENT);
     save(cx, &mut gift)?;
     Ok(CommandOutcome::applied(undelivered::mark_for_review(cx, &gift.id)?))
 }

@@ -12,7 +12,9 @@ use super::outcomes::mark_sent;
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::gift::timers::schedule_send;
-use crate::gift::{Gift, ResolveSend, SendCheckResult, SendProgress, State, change_state, end_review, save};
+use crate::gift::{
+    Gift, ResolveSend, SendCheckResult, SendProgress, State, change_state, end_review_unless_link_lost, save,
+};
 use crate::notification::Channel;
 
 /// Applies an executor's report on the e-mail of its own turn.
@@ -23,7 +25,7 @@ pub(super) fn apply_mail_report(
 ) -> Result<CommandOutcome<Gift>, DomainError> {
     let awaits_result = matches!(gift.state(), State::Sending | State::SendUnknown);
     let is_reported_attempt = |sending: &SendProgress| {
-        sending.channel_of_attempt() == Channel::Email && sending.nonce_of_attempt() == report.nonce
+        sending.channel_of_attempt() == Channel::Email && sending.nonce_that_began_attempt() == report.nonce
     };
     if !awaits_result || !gift.send_progress.as_ref().is_some_and(is_reported_attempt) {
         return Ok(CommandOutcome::replayed(gift));
@@ -31,7 +33,7 @@ pub(super) fn apply_mail_report(
     match report.check_result() {
         SendCheckResult::Sent => mark_sent(cx, &mut gift, Channel::Email, report.provider_id)?,
         // After a restore from a backup, this report proves nothing: the lost cluster may have sent the gift.
-        SendCheckResult::NotSent if gift.restored_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
+        SendCheckResult::NotSent if gift.restored_while_due_at == 0 => discard_unsent_attempt(cx, &mut gift)?,
         // `Unknown` means that the result is still unknown.
         SendCheckResult::NotSent | SendCheckResult::Unknown => return Ok(CommandOutcome::replayed(gift)),
     }
@@ -45,11 +47,11 @@ fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), Domai
     let sending = gift.send_progress.get_or_insert_default();
     sending.attempt_in_flight = None;
     if needs_round {
-        sending.round += 1;
-        let round = sending.round;
+        sending.retry_round += 1;
+        let round = sending.retry_round;
         gift.trouble.clear();
         change_state(cx, gift, State::Sending, "not sent, it is tried again")?;
-        end_review(cx, gift)?;
+        end_review_unless_link_lost(cx, gift)?;
         schedule_send(cx, gift, cx.now(), round)?;
     }
     save(cx, gift)

@@ -11,9 +11,11 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
-use crate::gift::record::sent_event;
+use crate::gift::record::sent_event_text;
 use crate::gift::store::secrets;
-use crate::gift::{Gift, SendAttempt, SendWork, State, change_state, end_review, notify, save, start_refund, timers};
+use crate::gift::{
+    Gift, SendAttempt, SendWork, State, change_state, end_review_unless_link_lost, notify, save, start_refund, timers,
+};
 use crate::ledger::{self, Account};
 use crate::notification::{Channel, NotificationKind};
 
@@ -37,10 +39,10 @@ pub(super) fn mark_sent(
     let sending = gift.send_progress.get_or_insert_default();
     sending.attempt_in_flight = None;
     sending.accepted_attempt = Some(attempt);
-    change_state(cx, gift, State::Sent, &sent_event(channel))?;
+    change_state(cx, gift, State::Sent, &sent_event_text(channel))?;
     count_send_outcome(cx, State::Sent)?;
     // In the ledger, the price follows the gift: from the account of gifts being sent to that of delivered ones.
-    ledger::post_movement(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price())?;
+    ledger::post_movement(cx, &gift.id, Account::InTransit, Account::Delivered, gift.price_won())?;
     schedule_after_sending(cx, gift)?;
     save(cx, gift)
 }
@@ -48,7 +50,7 @@ pub(super) fn mark_sent(
 /// Schedules what follows the sending of a gift: its first reminder or its expiry, the delivery check and the sender's
 /// notification.
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
-    end_review(cx, gift)?;
+    end_review_unless_link_lost(cx, gift)?;
     // 0 is the index of the first reminder.
     timers::schedule_reminder_or_expiry(cx, gift, 0)?;
     let Some(sent) = gift.send_progress.as_ref().and_then(|sending| sending.accepted_attempt.as_ref()) else {
@@ -57,14 +59,14 @@ pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Resul
     timers::schedule_delivery_check(cx, gift, sent.channel(), &sent.provider_id)?;
     // Without a channel, the recipient has no address, so the sender gets the gift's URL to forward.
     let kind = if sent.channel() == Channel::Unspecified { NotificationKind::PassOn } else { NotificationKind::Sent };
-    notify::send(cx, gift, kind).map(drop)
+    notify::schedule(cx, gift, kind).map(drop)
 }
 
 /// Moves the gift to SEND_UNKNOWN and schedules a check with the provider. If that finds nothing, an operator decides.
 pub(super) fn mark_send_unknown(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     change_state(cx, gift, State::SendUnknown, "it may have been sent")?;
     count_send_outcome(cx, State::SendUnknown)?;
-    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.retry_round);
     let due = cx.now().after(SEND_CHECK_DELAY);
     let plan = TriggerPlan {
         subject: &gift.id,
@@ -93,15 +95,15 @@ pub(super) fn fail_and_refund(cx: &mut Context, gift: &mut Gift, reason: &str) -
     if let Some(secrets) = &gift.secrets {
         secrets::remove_from_indexes(cx, secrets)?;
     }
-    end_review(cx, gift)?;
+    end_review_unless_link_lost(cx, gift)?;
     start_refund(cx, gift, account, "the gift could not be sent")?;
-    notify::send(cx, gift, NotificationKind::Failed)?;
+    notify::schedule(cx, gift, NotificationKind::Failed)?;
     save(cx, gift)
 }
 
 pub(crate) fn count_send_outcome(cx: &mut Context, state: State) -> Result<(), DomainError> {
     if cx.has_feature_level_2() {
-        cx.add_to_counter(&keys::send_outcomes(cx.namespace(), state.name()), 1)
+        cx.add_to_counter(&keys::send_outcome_counter(cx.namespace(), state.name()), 1)
     } else {
         Ok(())
     }
@@ -110,7 +112,7 @@ pub(crate) fn count_send_outcome(cx: &mut Context, state: State) -> Result<(), D
 /// Returns how often sending a gift ended in SENT, FAILED or SEND_UNKNOWN in a namespace, since feature level 2.
 pub fn send_outcome_counts(rows: &dyn Read, namespace: &str) -> Result<Vec<(State, i64)>, StoreError> {
     let read_counter = |state: State| {
-        let value = rows.get(&keys::send_outcomes(namespace, state.name()))?;
+        let value = rows.get(&keys::send_outcome_counter(namespace, state.name()))?;
         Ok((state, value.map_or(0, |value| decode_counter(&value))))
     };
     [State::Sent, State::Failed, State::SendUnknown].into_iter().map(read_counter).collect()

@@ -10,7 +10,7 @@ use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::gift::personal_data::redaction;
-use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_event, notify, receive, validate};
+use crate::gift::{Edit, Gift, GiftSecrets, Party, State, add_history_event, notify, receive, validate};
 use crate::notification::{Channel, NotificationKind};
 
 /// A gift that has had this many holders cannot be corrected again.
@@ -28,7 +28,7 @@ pub struct PhoneCorrection {
     /// A keyed checksum of the number, which a duplicate request must match. It is kept after personal data is erased,
     /// so it is too short to identify the number.
     #[prost(uint32, tag = "3")]
-    pub checksum: u32,
+    pub phone_checksum: u32,
 }
 
 /// Applies an edit to a gift that is marked as undelivered.
@@ -42,7 +42,7 @@ pub(crate) fn edit_recipient(cx: &mut Context, gift: &mut Gift, command: Edit) -
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
     // The link has arrived, or its message has neither failed nor stayed unconfirmed for a day.
-    if arrival::is_likely(cx, gift)? {
+    if arrival::holder_likely_has_link(cx, gift)? {
         return Err(Refusal::too_late(state, state, "while no message with its link can have arrived").into());
     }
     let recipient = command.recipient.ok_or_else(|| Refusal::invalid("recipient", "present"))?;
@@ -59,7 +59,7 @@ pub(crate) fn correct_phone(
     gift: &mut Gift,
     PhoneCorrection { phone, secrets, .. }: PhoneCorrection,
 ) -> Result<(), DomainError> {
-    if !crate::gift::is_phone(&phone) {
+    if !crate::gift::is_e164_phone(&phone) {
         return Err(Refusal::invalid("phone", "E.164, such as +821012345678").into());
     }
     if crate::gift::normalized_phone(&gift.recipient().phone) == phone {
@@ -68,14 +68,14 @@ pub(crate) fn correct_phone(
     // As in an edit, the other addresses are removed: they may be the stranger's, and KakaoTalk would be tried first.
     let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().without_personal_data() };
     if gift.state() == State::Reserved {
-        redaction::replace_recipient(cx, gift, recipient)?;
-        add_event(cx, gift, arrival::CORRECTED_EVENT);
+        redaction::replace_and_erase_former_recipient(cx, gift, recipient)?;
+        add_history_event(cx, gift, arrival::CORRECTED_EVENT);
         return Ok(());
     }
     receive::check_not_expired(cx, gift, gift.state())?;
     if gift.holder_number >= HOLDERS_MAX {
         let text = format!("the gift has gone to {HOLDERS_MAX} addresses, which is the limit");
-        return Err(Refusal::with_reason("LIMIT_REACHED", text, []).into());
+        return Err(Refusal::from_public_reason("LIMIT_REACHED", text, []).into());
     }
     send_new_link(cx, gift, recipient, secrets, arrival::CORRECTED_EVENT)
 }
@@ -94,18 +94,18 @@ fn send_new_link(
     // A link or code that was sent before a restore from backup must stop working too.
     crate::gift::restored::unindex_pre_restore_secrets(cx, gift)?;
     if let Some(old_link_hash) = old_link_hash {
-        cx.delete(&keys::gift_of_link(cx.namespace(), &old_link_hash))?;
+        cx.delete(&keys::gift_link_index(cx.namespace(), &old_link_hash))?;
     }
-    add_event(cx, gift, event);
+    add_history_event(cx, gift, event);
     // This notification delivers the new link.
-    notify::send(cx, gift, NotificationKind::Arrived).map(drop)
+    notify::schedule(cx, gift, NotificationKind::Arrived).map(drop)
 }
 
 /// Notifies the current holder that the link is about to stop working, unless the holder was erased or never reached.
 pub(crate) fn notify_link_revoked(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
-    if !gift.recipient_erased && arrival::is_possible(cx, gift)? {
+    if !gift.recipient_erased && arrival::link_may_reach_holder(cx, gift)? {
         // KakaoTalk needs an approved template, and this notification has none.
-        notify::send_excluding_channels(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
+        notify::schedule_excluding_channels(cx, gift, NotificationKind::Withdrawn, &[Channel::Kakao])?;
     }
     Ok(())
 }

@@ -8,7 +8,9 @@ use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::refusal::Refusal;
 use crate::base::text::truncate;
-use crate::gift::{Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_event, find, request_review, save};
+use crate::gift::{
+    Gift, ResolveSend, SendAttempt, SendCheckResult, State, add_history_event, find, request_review, save,
+};
 use crate::notification::Channel;
 
 /// Moves a gift from SEND_UNKNOWN to SENT or FAILED, or requests manual review. Reports on e-mails and on the delivery
@@ -31,11 +33,15 @@ pub(crate) fn resolve_send(cx: &mut Context, command: ResolveSend) -> Result<Com
         gift.send_progress.as_ref().and_then(|sending| sending.attempt_in_flight.as_ref()).map(SendAttempt::channel);
     match command.check_result() {
         SendCheckResult::Sent => {
-            add_event(cx, &mut gift, &format!("{} says that it was sent", cx.truncate_text(command.reported_by, 64)));
+            add_history_event(
+                cx,
+                &mut gift,
+                &format!("{} says that it was sent", cx.truncate_text(command.reported_by, 64)),
+            );
             mark_sent(cx, &mut gift, channel.unwrap_or(Channel::Unspecified), command.provider_id)?;
         }
         SendCheckResult::NotSent => {
-            add_event(
+            add_history_event(
                 cx,
                 &mut gift,
                 &format!("{} says that it was not sent", cx.truncate_text(command.reported_by, 64)),

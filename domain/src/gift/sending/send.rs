@@ -38,7 +38,7 @@ use crate::gift::store::secrets;
 use crate::gift::timers::schedule_send;
 use crate::gift::validate::check_expiry_and_reminders;
 use crate::gift::{
-    BeginSend, Gift, GiftSecrets, ReportSent, SendLater, SendProgress, SendTurn, SendUnknown, State, add_event,
+    BeginSend, Gift, GiftSecrets, ReportSent, SendLater, SendProgress, SendTurn, SendUnknown, State, add_history_event,
     change_state, find, save,
 };
 
@@ -49,11 +49,11 @@ const FIRST_RETRY_PAUSE: Delay = Delay::from_secs(5);
 /// The pause between attempts during a provider outage.
 const OUTAGE_PAUSE: Delay = Delay::from_secs(30);
 /// How long a gift waits for a provider that is down.
-pub(super) const OUTAGE_MAX: Delay = Delay::from_secs(24 * 3_600);
+pub(super) const PROVIDER_OUTAGE_WAIT_MAX: Delay = Delay::from_secs(24 * 3_600);
 
 /// Returns the most rounds that sending can take in `ms` milliseconds, with at most a day of outages in total.
 pub fn max_send_rounds_within(ms: u64) -> u32 {
-    let outage_rounds = ms.min(OUTAGE_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
+    let outage_rounds = ms.min(PROVIDER_OUTAGE_WAIT_MAX.as_millis()) / OUTAGE_PAUSE.as_millis();
     2 + RETRIES_MAX + outage_rounds as u32
 }
 
@@ -63,7 +63,7 @@ pub(crate) fn begin_send(
     command: BeginSend,
 ) -> Result<CommandOutcome<(Gift, SendTurn)>, DomainError> {
     let mut gift = find(cx, &command.gift_id)?;
-    let is_in_round = gift.send_progress.as_ref().is_some_and(|sending| sending.round == command.round);
+    let is_in_round = gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round == command.round);
     match gift.state() {
         State::Reserved => start_sending(cx, &mut gift, &command)?,
         // A bug that tests inject: every turn gets a new link and code.
@@ -76,7 +76,7 @@ pub(crate) fn begin_send(
         State::Sending => {}
         _ => return Ok(nothing_to_send(gift)),
     }
-    let Some(mut sending) = gift.send_progress.clone().filter(|sending| sending.round == command.round) else {
+    let Some(mut sending) = gift.send_progress.clone().filter(|sending| sending.retry_round == command.round) else {
         return Ok(nothing_to_send(gift));
     };
     let nonce = if cx.has_feature_level_4() { command.nonce } else { 0 };
@@ -119,7 +119,7 @@ pub(crate) fn begin_send(
     let begun_at = attempt.at;
     sending.attempt_in_flight = Some(attempt);
     if cx.has_feature_level_5() {
-        sending.resumed_attempt_nonce = if resumed { sending.nonce_of_attempt() } else { 0 };
+        sending.resumed_attempt_nonce = if resumed { sending.nonce_that_began_attempt() } else { 0 };
     }
     sending.newest_turn_nonce = nonce;
     sending.was_resumed = resumed && nonce != 0;
@@ -184,15 +184,15 @@ fn start_sending(cx: &mut Context, gift: &mut Gift, command: &BeginSend) -> Resu
     gift.secrets = Some(claim_secrets(cx, gift, command)?);
     // Holders are counted from 1, and each new link raises the number.
     gift.holder_number = 1;
-    gift.send_progress = Some(SendProgress { round: command.round, ..SendProgress::default() });
+    gift.send_progress = Some(SendProgress { retry_round: command.round, ..SendProgress::default() });
     change_state(cx, gift, State::Sending, SENDING_STARTED_EVENT)?;
     // In the ledger, the price moves from the account of unsent gifts to that of gifts that are being sent.
-    ledger::post_movement(cx, &gift.id, Account::Held, Account::InTransit, gift.price())
+    ledger::post_movement(cx, &gift.id, Account::Held, Account::InTransit, gift.price_won())
 }
 
 /// Indexes the command's link and code for this gift. Rejects them if another gift has one of them.
 fn claim_secrets(cx: &mut Context, gift: &Gift, command: &BeginSend) -> Result<GiftSecrets, DomainError> {
-    let Some(secrets) = command.secrets.as_ref().filter(|secrets| secrets.link_and_code().is_some()) else {
+    let Some(secrets) = command.secrets.as_ref().filter(|secrets| secrets.link_and_code_if_valid().is_some()) else {
         return Err(Refusal::invalid("draw", "a link and a code").into());
     };
     if secrets::try_add_to_indexes(cx, &gift.id, secrets)? {
@@ -214,13 +214,13 @@ fn find_in_round(cx: &mut Context, id: &str, round: u32) -> Result<Result<Gift, 
     // complete the trigger, and nothing would ever send the gift.
     let is_future_round = match gift.state() {
         State::Reserved => true,
-        State::Sending => gift.send_progress.as_ref().is_some_and(|sending| sending.round < round),
+        State::Sending => gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round < round),
         _ => false,
     };
     if is_future_round && cx.has_feature_level_4() {
         return Err(Refusal::invalid("round", "one in which sending has begun").into());
     }
-    let is_current_round = gift.send_progress.as_ref().is_some_and(|sending| sending.round == round);
+    let is_current_round = gift.send_progress.as_ref().is_some_and(|sending| sending.retry_round == round);
     Ok(if gift.state() == State::Sending && is_current_round { Ok(gift) } else { Err(CommandOutcome::replayed(gift)) })
 }
 
@@ -277,7 +277,7 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Command
         if sending.outage_since == 0 {
             sending.outage_since = now.as_millis();
         }
-        if now.since(Timestamp::from_millis(sending.outage_since)) > OUTAGE_MAX {
+        if now.since(Timestamp::from_millis(sending.outage_since)) > PROVIDER_OUTAGE_WAIT_MAX {
             gift.send_progress = Some(sending);
             fail_and_refund(cx, &mut gift, "the provider was down for a day")?;
             return Ok(CommandOutcome::applied(gift));
@@ -293,14 +293,14 @@ pub(crate) fn send_later(cx: &mut Context, command: SendLater) -> Result<Command
         }
         Delay::from_millis(FIRST_RETRY_PAUSE.as_millis() << (2 * (sending.failed_rounds - 1)))
     };
-    sending.round += 1;
+    sending.retry_round += 1;
     let requested_pause = Delay::from_millis(command.after_ms.min(Delay::from_secs(3_600).as_millis()));
     let due = now.after(pause.max(requested_pause));
-    let round = sending.round;
+    let round = sending.retry_round;
     gift.send_progress = Some(sending);
     // Record an outage once. It may last thousands of rounds.
     if !is_known_outage {
-        add_event(
+        add_history_event(
             cx,
             &mut gift,
             if command.outage { "a provider is down, it waits" } else { "not sent, it is tried again" },

@@ -11,13 +11,13 @@ use crate::base::context::Context;
 use crate::notification::{Notification, NotificationKind};
 
 use super::arrival;
-use crate::gift::{Gift, RestoreMarks, end_review, find, get, request_review, save};
+use crate::gift::{Gift, RestoreMarks, end_review_unless_link_lost, find, get, request_review, save};
 
 /// The review reason of such a gift, which is stored in [`Gift::trouble`].
 const REVIEW_REASON: &str = "its link reached nobody: tell it again, or pass it on by hand";
 
 /// Returns whether the gift's link is marked as undelivered.
-pub(crate) fn is_marked(gift: &Gift) -> bool {
+pub(crate) fn is_link_undelivered(gift: &Gift) -> bool {
     gift.is_link_undelivered || gift.needs_review && gift.trouble == REVIEW_REASON
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, Domain
         return request_review(cx, id, REVIEW_REASON);
     }
     let mut stored_gift = find(cx, id)?;
-    if review_if_renewed_link_failed(cx, &mut stored_gift)? || arrival::is_proven(cx, &stored_gift) {
+    if review_if_renewed_link_failed(cx, &mut stored_gift)? || arrival::holder_provably_has_link(cx, &stored_gift) {
         return Ok(stored_gift);
     }
     // Keep an existing review reason: a later delivery of the link does not resolve it.
@@ -56,28 +56,28 @@ pub(crate) fn mark_for_review(cx: &mut Context, id: &str) -> Result<Gift, Domain
 
 /// Clears the mark, and returns whether it was set. Other review reasons stay.
 pub(crate) fn clear_review_mark(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    let was_marked = is_marked(gift);
+    let was_marked = is_link_undelivered(gift);
     gift.is_link_undelivered = false;
     if gift.needs_review && gift.trouble == REVIEW_REASON {
         gift.trouble.clear();
-        end_review(cx, gift)?;
+        end_review_unless_link_lost(cx, gift)?;
     }
     Ok(was_marked)
 }
 
 /// Clears the mark that an earlier release put on a gift that had arrived, and returns whether it did.
 pub(crate) fn clear_mark_if_arrived(cx: &mut Context, gift: &mut Gift) -> Result<bool, DomainError> {
-    Ok(arrival::is_proven(cx, gift) && clear_review_mark(cx, gift)?)
+    Ok(arrival::holder_provably_has_link(cx, gift) && clear_review_mark(cx, gift)?)
 }
 
 /// Clears every review reason except an undelivered link.
 pub(crate) fn clear_other_review_reasons(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     clear_mark_if_arrived(cx, gift)?;
-    if cx.has_feature_level_2() && is_marked(gift) {
+    if cx.has_feature_level_2() && is_link_undelivered(gift) {
         REVIEW_REASON.clone_into(&mut gift.trouble);
         return Ok(());
     }
-    end_review(cx, gift)
+    end_review_unless_link_lost(cx, gift)
 }
 
 /// Handles an undelivered link that was *renewed*: generated to replace one that a restore from a backup had made
@@ -89,7 +89,7 @@ fn review_if_renewed_link_failed(cx: &mut Context, gift: &mut Gift) -> Result<bo
     let Some(marks) = gift.restore_marks.as_deref_mut().filter(awaits_renewed_link) else { return Ok(false) };
     marks.is_link_lost = true;
     // For a gift whose link is lost, this starts a review instead of ending one.
-    end_review(cx, gift)?;
+    end_review_unless_link_lost(cx, gift)?;
     save(cx, gift)?;
     Ok(true)
 }

@@ -4,7 +4,7 @@ use scheduler::domain::DomainError;
 
 use crate::base::context::Context;
 use crate::base::keys;
-use crate::gift::{Gift, add_event, find, notify, save};
+use crate::gift::{Gift, add_history_event, find, notify, save};
 use crate::notification::NotificationKind;
 
 /// Marks a gift for manual review, and stores the reason in [`Gift::trouble`]. Notifies the operators unless it is
@@ -17,10 +17,10 @@ pub(crate) fn request_review(cx: &mut Context, id: &str, reason: &str) -> Result
         cx.put_raw(&key, &[])?;
         gift.needs_review = true;
         gift.trouble = reason.to_owned();
-        notify::send(cx, &gift, NotificationKind::Attention)?;
+        notify::schedule(cx, &gift, NotificationKind::Attention)?;
     }
     gift.trouble = reason.to_owned();
-    add_event(cx, &mut gift, reason);
+    add_history_event(cx, &mut gift, reason);
     save(cx, &mut gift)?;
     Ok(gift)
 }

@@ -45,12 +45,12 @@ pub(crate) fn change_state(cx: &Context, gift: &mut Gift, to: State, description
         return Err(Refusal::wrong_state(gift.state(), to));
     }
     gift.state = to.into();
-    add_event(cx, gift, description);
+    add_history_event(cx, gift, description);
     Ok(())
 }
 
 /// Appends an event to the gift's history.
-pub(crate) fn add_event(cx: &Context, gift: &mut Gift, description: &str) {
+pub(crate) fn add_history_event(cx: &Context, gift: &mut Gift, description: &str) {
     gift.push_event(Event {
         at: cx.now().as_millis(),
         state: gift.state,

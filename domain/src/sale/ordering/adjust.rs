@@ -18,22 +18,25 @@ use crate::sale::command::{Answer, ExtendVoucher, RefundOrder};
 /// The longest time from now to an extended expiry.
 const EXTENSION_MAX: Delay = Delay::from_days(3_654);
 
-pub(crate) fn refund_amount(cx: &mut Context, command: &RefundOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+pub(crate) fn refund_chosen_amount(
+    cx: &mut Context,
+    command: &RefundOrder,
+) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut order = transition::find_order(cx, &command.sale, &command.order)?;
     if command.request_id.is_empty() {
         return Err(Refusal::invalid("request_id", "one: a repeat would refund more").into());
     }
-    let qualified_id = order.qualified_id();
+    let qualified_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::RefundOrder, &command.request_id, command);
     if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     // An order that was cancelled before it was paid has no vouchers.
-    if order.price_won == 0 || !order.may_show_vouchers() || order.vouchers.is_empty() {
+    if order.price_won == 0 || !order.is_completed_cancelled_or_refunded() || order.vouchers.is_empty() {
         return Err(wrong_state_error(order.state_at(cx.now()), "nothing was paid for the order").into());
     }
     let won = command.won;
-    let card = gift_card_index(&order, command.voucher)?;
+    let card = gift_card_index(&order, command.voucher_number)?;
     let balance_won = card.map(|card| order.vouchers[card].balance_won());
     let refundable_won = (order.price_won - order.refund_won).min(balance_won.unwrap_or(u64::MAX));
     if !(1..=refundable_won).contains(&won) {
@@ -93,7 +96,7 @@ pub(crate) fn extend_vouchers(
         return Err(Refusal::invalid("valid_until", "a time in the next ten years").into());
     }
     let mut extended_count = 0;
-    for unit in extendable_units(&order, &command.vouchers, now)? {
+    for unit in extendable_units(&order, &command.voucher_numbers, now)? {
         let voucher = &mut order.vouchers[unit];
         if until < voucher.expires_at {
             let number = unit + 1;
@@ -101,16 +104,16 @@ pub(crate) fn extend_vouchers(
             let expected = format!("a time after {expiry}, when voucher {number} expires");
             return Err(Refusal::invalid("valid_until", expected).into());
         }
-        extended_count += u32::from(voucher.extended_until != until);
+        extended_count += u32::from(voucher.expiry_set_by_operator != until);
         voucher.expires_at = until;
-        voucher.extended_until = until;
+        voucher.expiry_set_by_operator = until;
     }
     if extended_count == 0 {
         // A request that changes nothing is answered like a duplicate.
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
     }
     let description = format!("an operator extended {extended_count} of {} vouchers", order.units);
-    transition::add_event(cx, &mut order, &description);
+    transition::add_history_event(cx, &mut order, &description);
     transition::save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -128,7 +131,7 @@ fn extendable_units(order: &Order, numbers: &[u32], now: Timestamp) -> Result<Ve
     };
     if units.is_empty() || !units.iter().all(is_extendable) {
         let text = "a voucher that is used up or revoked cannot be extended";
-        return Err(Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", order.state().name())]));
+        return Err(Refusal::from_public_reason("WRONG_STATE", text, [Detail::text("state", order.state().name())]));
     }
     Ok(units)
 }

@@ -8,7 +8,7 @@ use super::seller_events::{self, OrderChange};
 use super::{holds, transition};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
-use crate::base::secret::Secret;
+use crate::base::secret::HashedAndEncryptedSecret;
 use crate::base::text::truncate;
 use crate::base::triggers::{self, Purpose, TriggerPlan};
 use crate::sale::command::{Answer, DecideOrder};
@@ -25,13 +25,13 @@ pub(crate) fn schedule_request(
     cx: &mut Context,
     order: &mut Order,
     item: &Item,
-    codes: Vec<Secret>,
+    codes: Vec<HashedAndEncryptedSecret>,
 ) -> Result<(), DomainError> {
     if order.price_won == 0 {
         order.vouchers = voucher::issue(cx, order, codes, 0)?;
     }
     let plan = TriggerPlan {
-        subject: &order.qualified_id(),
+        subject: &order.sale_and_order_id(),
         purpose: Purpose::ApproveOrder,
         topic: &item.approval_topic,
         due: cx.now(),
@@ -42,7 +42,7 @@ pub(crate) fn schedule_request(
         // trigger.
         retry: triggers::retry_policy(100, 500, 30_000),
     };
-    order.approval_trigger = triggers::schedule(cx, plan)?;
+    order.approval_trigger_id = triggers::schedule(cx, plan)?;
     Ok(())
 }
 
@@ -68,9 +68,9 @@ pub(crate) fn apply_decision(cx: &mut Context, command: DecideOrder) -> Result<C
 }
 
 fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
-    let expires_at = transition::item_of(cx, order)?.latest_voucher_expiry(order, cx.now());
+    let expires_at = transition::item_of(cx, order)?.most_generous_voucher_expiry(order, cx.now());
     if expires_at <= cx.now().as_millis() {
-        return holds::abandon_order(cx, order, OrderState::Failed, "approved too late to use its vouchers");
+        return holds::end_order_and_free_units(cx, order, OrderState::Failed, "approved too late to use its vouchers");
     }
     order.vouchers.iter_mut().for_each(|voucher| voucher.expires_at = expires_at);
     transition::change_state(cx, order, OrderState::Completed, "approved")
@@ -78,6 +78,6 @@ fn complete(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
 
 fn reject(cx: &mut Context, order: &mut Order, reason: String) -> Result<(), DomainError> {
     order.rejection = if reason.is_empty() { "no reason given".to_owned() } else { truncate(reason, REASON_CHARS_MAX) };
-    transition::update_counts(cx, order, |counts| counts.rejected += 1)?;
-    holds::abandon_order(cx, order, OrderState::Failed, "rejected")
+    transition::update_item_counts(cx, order, |counts| counts.rejected += 1)?;
+    holds::end_order_and_free_units(cx, order, OrderState::Failed, "rejected")
 }

@@ -17,7 +17,7 @@ use crate::sale::command::{Answer, CancelOrder};
 
 pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     let mut order = transition::find_order(cx, &command.sale, &command.order)?;
-    let qualified_id = order.qualified_id();
+    let qualified_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::CancelOrder, &command.request_id, command);
     if request.find_original(cx, &qualified_id, &order.recent_requests)?.is_some() {
         return Ok(CommandOutcome::replayed(Answer::with_order(order)));
@@ -29,7 +29,7 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandO
     let won = quote.refund_won();
     if let Some(expected) = command.expected_refund_won.filter(|expected| *expected != won) {
         let text = format!("the refund would be {won} won, not the expected {expected}");
-        return Err(Refusal::with_reason("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
+        return Err(Refusal::from_public_reason("REFUND_CHANGED", text, [Detail::text("refundWon", won)]).into());
     }
     if order.state() == OrderState::Pending {
         holds::remove_from_deadline_index(cx, &order)?;
@@ -37,7 +37,7 @@ pub(crate) fn cancel(cx: &mut Context, command: &CancelOrder) -> Result<CommandO
         holds::abort_approval_request(cx, &order)?;
         let description =
             if order.price_won == 0 { "cancelled before it was approved" } else { "cancelled before it was paid" };
-        holds::abandon_order(cx, &mut order, OrderState::Cancelled, description)?;
+        holds::end_order_and_free_units(cx, &mut order, OrderState::Cancelled, description)?;
     } else {
         revoke_and_refund(cx, &mut order, &quote)?;
     }
@@ -74,7 +74,7 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
         start_refund(cx, order, won, "the order was cancelled")?;
     } else if order.state() == OrderState::Cancelled
         && order.refund_won > 0
-        && !payment::find(cx, &order.qualified_id())?.owes_refund()
+        && !payment::find(cx, &order.sale_and_order_id())?.owes_refund()
     {
         transition::change_state(cx, order, OrderState::Refunded, "the money of earlier cancellations is back")?;
     }
@@ -83,14 +83,14 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
 
 /// Asks the provider to refund a part of the order's payment.
 pub(crate) fn start_refund(cx: &mut Context, order: &mut Order, won: u64, reason: &str) -> Result<(), DomainError> {
-    let mut payment = payment::find(cx, &order.qualified_id())?;
+    let mut payment = payment::find(cx, &order.sale_and_order_id())?;
     // In the ledger, `Delivered` has the money of completed orders, and `InTransit` that of refunds in flight.
     ledger::post_movement(cx, &payment.id, Account::Delivered, Account::InTransit, won)?;
     let had_failed = payment.refund() == RefundState::Failed;
     payment::request_partial_refund(cx, &mut payment, won, reason)?;
     if had_failed && payment.refund() == RefundState::Requested {
         payment_hooks::end_review(cx, order)?;
-        transition::add_event(cx, order, "one full refund replaces the partial refund that failed");
+        transition::add_history_event(cx, order, "one full refund replaces the partial refund that failed");
     }
     Ok(())
 }

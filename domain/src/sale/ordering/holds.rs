@@ -8,12 +8,12 @@ use scheduler::time::Timestamp;
 
 use super::order_record::{Order, OrderState};
 use super::seller_events::{self, OrderChange};
-use super::transition::{self, add_event, change_state, save};
+use super::transition::{self, add_history_event, change_state, save};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::triggers::{self, Purpose};
-use crate::sale::command::{Answer, ExpireOrder, Kind};
+use crate::sale::command::{Answer, CommandKind, ExpireOrder};
 use crate::sale::record::Item;
 use crate::sale::seating::seats;
 use crate::sale::timer;
@@ -21,11 +21,11 @@ use crate::sale::vouchers::voucher;
 use crate::sale::waiting_line::line;
 
 /// Holds the units of a new order, and schedules the end of the hold.
-pub(crate) fn begin(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
-    add_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
+pub(crate) fn begin_and_schedule_expiry(cx: &mut Context, order: &mut Order, item: &Item) -> Result<(), DomainError> {
+    add_history_event(cx, order, if order.awaits_approval { "placed, to be approved" } else { "placed, to be paid" });
     occupy_seats_and_index_hold(cx, order)?;
-    let end = Kind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
-    timer::schedule(cx, &order.qualified_id(), Purpose::EndOrderHold, order.expires_at, end)?;
+    let end = CommandKind::ExpireOrder(ExpireOrder { sale: order.sale.clone(), order: order.id.clone() });
+    timer::schedule_command(cx, &order.sale_and_order_id(), Purpose::EndOrderHold, order.expires_at, end)?;
     seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
@@ -48,14 +48,14 @@ fn index_key(namespace: &str, order: &Order) -> Vec<u8> {
 pub(crate) fn cancel_expiry_trigger(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     triggers::cancel_if_possible(
         cx,
-        &triggers::id(&order.qualified_id(), Purpose::EndOrderHold, order.created_generation),
+        &triggers::id(&order.sale_and_order_id(), Purpose::EndOrderHold, order.created_generation),
     )
 }
 
 /// Aborts the request for approval of an order that ends without a decision.
 pub(crate) fn abort_approval_request(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     if order.awaits_approval {
-        cx.abort_trigger(&order.approval_trigger)?;
+        cx.abort_trigger(&order.approval_trigger_id)?;
     }
     Ok(())
 }
@@ -72,13 +72,13 @@ pub(crate) fn expire(cx: &mut Context, command: &ExpireOrder) -> Result<CommandO
     remove_from_deadline_index(cx, &order)?;
     abort_approval_request(cx, &order)?;
     let description = if order.awaits_approval { "not approved in time" } else { "not paid in time" };
-    abandon_order(cx, &mut order, OrderState::Failed, description)?;
+    end_order_and_free_units(cx, &mut order, OrderState::Failed, description)?;
     save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::default()))
 }
 
 /// Ends a pending order that will not complete, and frees its units.
-pub(crate) fn abandon_order(
+pub(crate) fn end_order_and_free_units(
     cx: &mut Context,
     order: &mut Order,
     new_state: OrderState,

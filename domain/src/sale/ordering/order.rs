@@ -21,7 +21,7 @@ use crate::base::{keys, stored};
 use crate::sale::command::{Answer, PlaceOrder};
 use crate::sale::record::{Item, ItemCounts, Sale};
 use crate::sale::seating::seats;
-use crate::sale::validate::check_order;
+use crate::sale::validate::validate_order_fields;
 use crate::sale::vouchers::voucher;
 use crate::sale::waiting_line::line;
 use crate::sale::waiting_line::line_record::{Place, PlaceState};
@@ -79,7 +79,7 @@ pub fn evaluate_order(
     // An operator can give an order to a user. It is free, and ignores the sale's times, the line and the user limit.
     let is_from_operator = !order.given_by.is_empty();
     let on_sale = if is_from_operator { Ok(()) } else { check_on_sale(&sale, &item, now) };
-    if let Err(refusal) = on_sale.and_then(|()| seats::check_names(&item, &order.seats)) {
+    if let Err(refusal) = on_sale.and_then(|()| seats::check_seats_match_item(&item, &order.seats)) {
         return reject(refusal);
     }
     let mut place = None;
@@ -111,17 +111,17 @@ pub fn evaluate_order(
         let limit_scope = if item.show.is_empty() { &item.id } else { &item.show };
         let text = format!("a user can have {} of {limit_scope:?}, and this one has {user_units}", item.user_limit);
         let order_id = live_order_id(rows, namespace, now, order, &item, other_buyer_row.as_ref().unwrap_or(&buyer))?;
-        return reject(Refusal::with_reason("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
+        return reject(Refusal::from_public_reason("LIMIT_REACHED", text, [Detail::text("order", order_id)]));
     }
     let counts_key = keys::item_counts(namespace, &order.sale, &order.item);
     let counts: ItemCounts = stored::read(rows, "counts", &counts_key)?.unwrap_or_default();
-    let taken_over = match seats::check_free(rows, namespace, now, order, &item)? {
+    let taken_over_item_ids = match seats::check_free(rows, namespace, now, order, &item)? {
         Ok(taken_over) => taken_over,
         Err(refusal) => return reject(refusal),
     };
-    let taken_over_units = taken_over.iter().map(|id| u32::from(*id == item.id)).sum();
+    let taken_over_units = taken_over_item_ids.iter().map(|id| u32::from(*id == item.id)).sum();
     let free = counts.free_units(item.stock)
-        + if injected_bugs::is_enabled(Bug::SellsHeldUnits) { counts.held } else { taken_over_units };
+        + if injected_bugs::is_enabled(Bug::SellsHeldUnits) { counts.held_units } else { taken_over_units };
     if free < order.units {
         return reject(sold_out_error(order, &item, &counts, free));
     }
@@ -131,7 +131,7 @@ pub fn evaluate_order(
         counts,
         buyer,
         line_place: place,
-        items_of_taken_over_seats: taken_over,
+        items_of_taken_over_seats: taken_over_item_ids,
         close_when_sold_out,
     })))
 }
@@ -145,13 +145,13 @@ fn is_duplicate(order: &PlaceOrder, existing: &Order) -> bool {
 }
 
 fn sold_out_error(order: &PlaceOrder, item: &Item, counts: &ItemCounts, free: u32) -> Refusal {
-    let held = match counts.held {
+    let held = match counts.held_units {
         0 => String::new(),
         held => format!("; {held} are held for orders that are not paid yet"),
     };
     let text = format!("{free} units of {:?} are left, {} were asked for{held}", item.id, order.units);
-    let details = [Detail::text("free", free), Detail::text("held", counts.held)];
-    Refusal::with_reason("SOLD_OUT", text, details)
+    let details = [Detail::text("free", free), Detail::text("held", counts.held_units)];
+    Refusal::from_public_reason("SOLD_OUT", text, details)
 }
 
 /// Returns the id of a pending or complete order that counts toward the user's limit; empty if none is found.
@@ -165,8 +165,8 @@ fn live_order_id(
 ) -> Result<String, StoreError> {
     let is_live = |order: &Order| {
         (&order.sale, &order.user) == (&command.sale, &command.user)
-            && (order.storage_name() == item.storage_name()
-                || item.other_storage_names.iter().any(|storage_name| *storage_name == order.storage_name()))
+            && (order.item_storage_name() == item.storage_name()
+                || item.other_storage_names.iter().any(|storage_name| *storage_name == order.item_storage_name()))
             && matches!(order.state_at(now), OrderState::Pending | OrderState::Completed)
     };
     let newest = stored::read::<Order>(rows, "order", &keys::order(namespace, &command.sale, &buyer.newest_order_id))?;
@@ -183,11 +183,11 @@ fn live_order_id(
 fn check_on_sale(sale: &Sale, item: &Item, now: Timestamp) -> Result<(), Refusal> {
     sale.check_open(now)?;
     if !item.on_sale {
-        return Err(Refusal::with_reason("CLOSED", "the item is off sale", [Detail::text("item", &item.id)]));
+        return Err(Refusal::from_public_reason("CLOSED", "the item is off sale", [Detail::text("item", &item.id)]));
     }
     if item.has_show_begun(now) {
         let details = [Detail::text("item", &item.id), Detail::timestamp("startsAt", item.starts_at)];
-        return Err(Refusal::with_reason("CLOSED", "the show has begun", details));
+        return Err(Refusal::from_public_reason("CLOSED", "the show has begun", details));
     }
     Ok(())
 }
@@ -210,7 +210,7 @@ fn expired_units(
 }
 
 pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<CommandOutcome<Answer>, DomainError> {
-    check_order(&command)?;
+    validate_order_fields(&command)?;
     let namespace = cx.namespace();
     let now = cx.now();
     let OrderInputs {
@@ -232,20 +232,20 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
     // A seat that is taken over is no longer held for the item of its expired order.
     for former_item in &taken_over {
         if *former_item == item_id {
-            counts.held -= 1;
+            counts.held_units -= 1;
         } else {
             let key = keys::item_counts(namespace, &sale, former_item);
             let other: ItemCounts = cx.get("counts", &key)?.unwrap_or_default();
-            cx.put(&key, &ItemCounts { held: other.held - 1, ..other })?;
+            cx.put(&key, &ItemCounts { held_units: other.held_units - 1, ..other })?;
         }
     }
     if is_pending {
-        counts.held += units;
+        counts.held_units += units;
         counts.pending += 1;
     } else {
-        counts.sold += units;
+        counts.sold_units += units;
     }
-    counts.orders += 1;
+    counts.orders_placed += 1;
     cx.put(&keys::item_counts(namespace, &sale, &item_id), &counts)?;
     let updated_buyer =
         BuyerUnits { units: buyer.units + units, newest_order_id: id.clone(), was_newest_order_pending: is_pending };
@@ -254,7 +254,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
     let mut order = Order {
         seats,
         given_by,
-        terms: item.refund_terms(),
+        refund_terms: item.refund_terms(),
         show: item.show.clone(),
         original_storage_name: item.original_storage_name.clone(),
         awaits_approval,
@@ -263,7 +263,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         expires_at: if is_pending { now.after(hold_duration).as_millis() } else { 0 },
         placed_at: now.as_millis(),
         log_index: cx.log_index(),
-        number: counts.orders,
+        number: counts.orders_placed,
         created_generation: cx.generation().number(),
         item: item_id,
         id,
@@ -282,7 +282,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
             // place at the latest.
             order.expires_at = line::extend_place_for_order(cx, &order, place)?;
         }
-        holds::begin(cx, &mut order, &item)?;
+        holds::begin_and_schedule_expiry(cx, &mut order, &item)?;
         if awaits_approval {
             approval::schedule_request(cx, &mut order, &item, codes)?;
         }
@@ -291,7 +291,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         seats::write_seat_rows(cx, &order)?;
         seller_events::schedule(cx, &order, &item.topic, OrderChange::NewState)?;
         if close_when_sold_out {
-            sold_out::close_if_last_order(cx, &order)?;
+            sold_out::close_sale_if_sold_out(cx, &order)?;
         }
         if place.is_some() {
             line::leave_after_completed_order(cx, &order.sale, &order.user)?;

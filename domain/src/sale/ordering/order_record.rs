@@ -6,7 +6,7 @@ use bytes::Bytes;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
 
-use crate::base::secret::Secret;
+use crate::base::secret::HashedAndEncryptedSecret;
 use crate::base::subject;
 use crate::sale::record::storage_name;
 use crate::sale::terms::RefundTerms;
@@ -114,7 +114,7 @@ pub struct Order {
     pub given_by: String,
     /// The item's terms when it was placed; none: a cancellation is refunded in full.
     #[prost(message, optional, tag = "21")]
-    pub terms: Option<RefundTerms>,
+    pub refund_terms: Option<RefundTerms>,
     /// The sum of its refunds, complete or not.
     #[prost(uint64, tag = "22")]
     pub refund_won: u64,
@@ -129,7 +129,7 @@ pub struct Order {
     pub rejection: String,
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
-    pub approval_trigger: String,
+    pub approval_trigger_id: String,
     /// A copy of its item's `original_storage_name`: the storage name that the item keeps if it
     /// had orders before it joined its show.
     #[prost(string, tag = "27")]
@@ -161,14 +161,14 @@ impl Order {
 
     /// Returns the name that stands for its item in the row keys of seats and of [`BuyerUnits`]. The price classes of a
     /// show share one name.
-    pub(crate) fn storage_name(&self) -> Cow<'_, str> {
+    pub(crate) fn item_storage_name(&self) -> Cow<'_, str> {
         storage_name(&self.item, &self.show, &self.original_storage_name)
     }
 
     /// Returns the ids of the sale and the order combined. That is the id of its payment, and a part of its trigger
     /// ids.
-    pub fn qualified_id(&self) -> String {
-        subject::of_order(&self.sale, &self.id)
+    pub fn sale_and_order_id(&self) -> String {
+        subject::id_of_order(&self.sale, &self.id)
     }
 
     /// Returns the user who holds one of its vouchers.
@@ -177,20 +177,20 @@ impl Order {
     }
 
     /// Returns whether its show waits for a new date. Always false below feature level 4.
-    pub fn is_show_postponed(&self, feature_level: u32) -> bool {
-        feature_level >= LEVEL_0_4 && self.terms.as_ref().is_some_and(RefundTerms::is_postponed)
+    pub fn is_show_awaiting_new_date(&self, feature_level: u32) -> bool {
+        feature_level >= LEVEL_0_4 && self.refund_terms.as_ref().is_some_and(RefundTerms::is_postponed)
     }
 
     /// Returns the state of one of its vouchers at `now`. The tickets of a postponed show do not expire.
     pub fn voucher_state(&self, voucher: &Voucher, now: Timestamp, feature_level: u32) -> VoucherState {
         match voucher.state(now) {
-            VoucherState::Expired if self.is_show_postponed(feature_level) => VoucherState::Issued,
+            VoucherState::Expired if self.is_show_awaiting_new_date(feature_level) => VoucherState::Issued,
             state => state,
         }
     }
 
     /// Returns whether vouchers can be shown for the order, even if they are revoked.
-    pub fn may_show_vouchers(&self) -> bool {
+    pub fn is_completed_cancelled_or_refunded(&self) -> bool {
         matches!(self.state(), OrderState::Completed | OrderState::Cancelled | OrderState::Refunded)
     }
 
@@ -207,7 +207,7 @@ impl Order {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Voucher {
     #[prost(message, optional, tag = "1")]
-    pub code: Option<Secret>,
+    pub code: Option<HashedAndEncryptedSecret>,
     /// The voucher can be used before this time.
     #[prost(uint64, tag = "2")]
     pub expires_at: u64,
@@ -231,10 +231,10 @@ pub struct Voucher {
     pub archived_use_count: u32,
     /// The expiry that an operator has set; 0: none.
     #[prost(uint64, tag = "9")]
-    pub extended_until: u64,
+    pub expiry_set_by_operator: u64,
     /// The counters of its item include its uses.
     #[prost(bool, tag = "10")]
-    pub is_in_item_counts: bool,
+    pub are_uses_in_item_counts: bool,
     /// The user to whom it was transferred; empty: the order's user holds it. From feature level 4 on.
     #[prost(string, tag = "11")]
     pub transferred_to: String,

@@ -5,7 +5,7 @@ use scheduler::lane::Generation;
 
 use super::holds;
 use super::order_record::{Order, OrderState};
-use super::transition::{self, add_event, save, wrong_state_error};
+use super::transition::{self, add_history_event, save, wrong_state_error};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::idempotency::OriginalLogEntry;
@@ -21,7 +21,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     let PayOrder { sale, order: id, payment, codes } = command;
     let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
     let mut order = transition::find_order(cx, &sale, &id)?;
-    let payment_id = order.qualified_id();
+    let payment_id = order.sale_and_order_id();
     if let Some(existing) = payment::get(cx, cx.namespace(), &payment_id)? {
         let is_same_key = existing.payment_key == authorization.payment_key;
         if cx.has_feature_level_3() && is_same_key && existing.amount_won != authorization.amount_won {
@@ -44,15 +44,15 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
         // The order expired while no payment was in flight.
         OrderState::Failed if order.paying_since == 0 => {
             let details = [Detail::text("state", "FAILED"), Detail::timestamp("expiredAt", order.expires_at)];
-            return Err(Refusal::with_reason("TOO_LATE", "the order was not paid in time", details).into());
+            return Err(Refusal::from_public_reason("TOO_LATE", "the order was not paid in time", details).into());
         }
         state => {
             return Err(wrong_state_error(state, format!("the order is {}: it cannot be paid", state.name())).into());
         }
     }
-    let providers = transition::item_of(cx, &order)?.providers;
-    if !providers.is_empty() && !providers.contains(&authorization.provider) {
-        return Err(Refusal::invalid("provider", format!("{} for this item", providers.join(" or "))).into());
+    let allowed_providers = transition::item_of(cx, &order)?.providers;
+    if !allowed_providers.is_empty() && !allowed_providers.contains(&authorization.provider) {
+        return Err(Refusal::invalid("provider", format!("{} for this item", allowed_providers.join(" or "))).into());
     }
     if authorization.provider == payment::WALLET_PROVIDER && authorization.payment_key != order.user {
         return Err(Refusal::invalid("payment_key", "nothing: an order is paid from the wallet of its user").into());
@@ -70,8 +70,8 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     order.paying_since = now.as_millis();
     // With `paying_since` set, the reservation of the seats no longer expires.
     seats::write_seat_rows(cx, &order)?;
-    transition::update_counts(cx, &order, |counts| counts.paying += 1)?;
-    add_event(cx, &mut order, "the payment begins");
+    transition::update_item_counts(cx, &order, |counts| counts.paying += 1)?;
+    add_history_event(cx, &mut order, "the payment begins");
     save(cx, &mut order)?;
     Ok(CommandOutcome::applied(Answer::with_order(order)))
 }
@@ -86,7 +86,7 @@ fn answer_second_payment(
         let state = existing.state().name();
         let details = [Detail::text("state", order.state().name()), Detail::text("payment", state)];
         let text = format!("the order has another payment, which is {state}");
-        return Err(Refusal::with_reason("WRONG_STATE", text, details).into());
+        return Err(Refusal::from_public_reason("WRONG_STATE", text, details).into());
     }
     // A duplicate is answered with the log index and time of the command that began the payment.
     let original =

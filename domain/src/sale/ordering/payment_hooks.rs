@@ -7,7 +7,7 @@ use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};
 
 use super::order_record::{Order, OrderState};
-use super::transition::{self, add_event, change_state, save, wrong_state_error};
+use super::transition::{self, add_history_event, change_state, save, wrong_state_error};
 use super::{holds, payment_metrics};
 use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
@@ -39,22 +39,32 @@ impl payment::PaymentHooks for OrderPaymentHooks {
             change_state(cx, &mut order, OrderState::Completed, "paid")?;
             ledger::post_movement(cx, &payment.id, Account::Held, Account::Delivered, payment.captured_won)?;
         } else {
-            holds::abandon_order(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
+            holds::end_order_and_free_units(cx, &mut order, OrderState::Failed, "paid too late to use its vouchers")?;
             ledger::post_movement(cx, &payment.id, Account::Held, Account::InTransit, payment.captured_won)?;
             payment::request_full_refund(cx, payment, "the payment was confirmed too late")?;
         }
         save(cx, &mut order)
     }
 
-    fn handle_unpaid(&self, cx: &mut Context, payment: &Payment, was_captured: bool) -> Result<(), DomainError> {
+    fn handle_payment_failed(
+        &self,
+        cx: &mut Context,
+        payment: &Payment,
+        was_captured: bool,
+    ) -> Result<(), DomainError> {
         let mut order = find_by_payment(cx, &payment.id)?;
         end_review(cx, &mut order)?;
         if order.state() == OrderState::Pending {
             payment_metrics::record_outcome(cx, &order, payment, Outcome::Declined)?;
             holds::cancel_expiry_trigger(cx, &order)?;
-            holds::abandon_order(cx, &mut order, OrderState::Failed, &format!("not paid: {}", payment.error))?;
+            holds::end_order_and_free_units(
+                cx,
+                &mut order,
+                OrderState::Failed,
+                &format!("not paid: {}", payment.error),
+            )?;
         } else if was_captured {
-            add_event(cx, &mut order, "money arrived late, it goes back");
+            add_history_event(cx, &mut order, "money arrived late, it goes back");
         }
         save(cx, &mut order)
     }
@@ -75,9 +85,11 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         payment_metrics::record_outcome(cx, &order, &payment::find(cx, id)?, Outcome::NotReached)?;
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
-        add_event(cx, &mut order, "the provider was not reached");
+        add_history_event(cx, &mut order, "the provider was not reached");
         match order.state_at(cx.now()) {
-            OrderState::Failed => holds::abandon_order(cx, &mut order, OrderState::Failed, "not paid in time")?,
+            OrderState::Failed => {
+                holds::end_order_and_free_units(cx, &mut order, OrderState::Failed, "not paid in time")?
+            }
             _ => holds::occupy_seats_and_index_hold(cx, &order)?,
         }
         save(cx, &mut order)
@@ -86,7 +98,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
     fn handle_result_unknown(&self, cx: &mut Context, payment: &Payment) -> Result<(), DomainError> {
         let mut order = find_by_payment(cx, &payment.id)?;
         payment_metrics::record_outcome(cx, &order, payment, Outcome::Unknown)?;
-        add_event(cx, &mut order, "the provider's answer is not known: it is asked again");
+        add_history_event(cx, &mut order, "the provider's answer is not known: it is asked again");
         save(cx, &mut order)
     }
 
@@ -94,9 +106,9 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         let mut order = find_by_payment(cx, &payment.id)?;
         end_review(cx, &mut order)?;
         match order.state() {
-            _ if payment.owes_refund() => add_event(cx, &mut order, "a part of the money is back"),
+            _ if payment.owes_refund() => add_history_event(cx, &mut order, "a part of the money is back"),
             OrderState::Cancelled => change_state(cx, &mut order, OrderState::Refunded, "the money is back")?,
-            _ => add_event(cx, &mut order, "the money is back"),
+            _ => add_history_event(cx, &mut order, "the money is back"),
         }
         save(cx, &mut order)
     }
@@ -116,7 +128,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         }
         order.attention = true;
         cx.put_raw(&keys::order_needing_review(cx.namespace(), &order.sale, &order.id), &[])?;
-        add_event(cx, &mut order, reason);
+        add_history_event(cx, &mut order, reason);
         save(cx, &mut order)
     }
 
@@ -126,7 +138,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         Ok(order.attention || is_overdue && payment.state() == PaymentState::Unknown)
     }
 
-    fn is_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
+    fn is_payment_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError> {
         let order = find_by_payment(cx, &payment.id)?;
         let resolvable_at = Timestamp::from_millis(order.paying_since).after(RESOLVABLE_AFTER);
         // An order's `expires_at` is the end of its hold.
@@ -153,20 +165,20 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         let mut order = find_by_payment(cx, id)?;
         request.remember(cx, id, &mut order.recent_requests)?;
         end_review(cx, &mut order)?;
-        add_event(cx, &mut order, description);
+        add_history_event(cx, &mut order, description);
         save(cx, &mut order)
     }
 }
 
 fn find_by_payment(cx: &Context, payment: &str) -> Result<Order, DomainError> {
-    let (sale, order) = subject::parse_order(payment).ok_or_else(|| Refusal::not_found("order"))?;
+    let (sale, order) = subject::parse_sale_and_order(payment).ok_or_else(|| Refusal::not_found("order"))?;
     transition::find_order(cx, sale, order)
 }
 
 /// Returns the expiry of the order's vouchers if they are issued now, or `None` if it is too late to use them.
 fn voucher_expiry_if_usable(cx: &Context, order: &Order) -> Result<Option<u64>, DomainError> {
     let item = transition::item_of(cx, order)?;
-    let expires_at = item.latest_voucher_expiry(order, cx.now());
+    let expires_at = item.most_generous_voucher_expiry(order, cx.now());
     Ok((expires_at > cx.now().as_millis() && !item.has_show_begun(cx.now())).then_some(expires_at))
 }
 
@@ -183,11 +195,11 @@ pub(crate) fn end_review(cx: &mut Context, order: &mut Order) -> Result<(), Doma
 /// [deleted](super::withdrawal) the payment already.
 pub(crate) fn end_hold(cx: &mut Context, command: &ExpireOrder) -> Result<CommandOutcome<Answer>, DomainError> {
     if cx.has_feature_level_3()
-        && let Some(payment) = payment::get(cx, cx.namespace(), &subject::of_order(&command.sale, &command.order))?
+        && let Some(payment) = payment::get(cx, cx.namespace(), &subject::id_of_order(&command.sale, &command.order))?
         && payment.state() == PaymentState::InProgress
         && cx.now().as_millis() >= find_by_payment(cx, &payment.id)?.expires_at
     {
-        payment::mark_overdue(cx, &OrderPaymentHooks, payment)?;
+        payment::mark_overdue_as_unknown(cx, &OrderPaymentHooks, payment)?;
         return Ok(CommandOutcome::applied(Answer::default()));
     }
     holds::expire(cx, command)
@@ -199,7 +211,7 @@ pub(crate) fn handle_order_dead_letter(
     id: &str,
     trigger: &ParsedTriggerId,
 ) -> Result<(), DomainError> {
-    let Some((sale, order)) = subject::parse_order(&trigger.subject) else { return Ok(()) };
+    let Some((sale, order)) = subject::parse_sale_and_order(&trigger.subject) else { return Ok(()) };
     if cx.get_raw(&keys::order(cx.namespace(), sale, order))?.is_none() {
         return Ok(());
     }

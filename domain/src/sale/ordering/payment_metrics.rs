@@ -14,7 +14,7 @@ const UNKNOWN_PAYMENTS_MAX: u64 = 100_000;
 
 /// A summary of the payments whose result is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct UnknownPayments {
+pub struct UnknownPaymentTotals {
     pub count: u64,
     /// The start of the oldest one, in replicated time.
     pub oldest_started_at: Option<u64>,
@@ -34,7 +34,7 @@ pub(crate) fn record_outcome(
         Outcome::NotReached => "not_reached",
         Outcome::Unknown | Outcome::Unspecified => "unknown",
     };
-    cx.add_to_counter(&keys::payment_outcomes(cx.namespace(), &payment.provider, name), 1)?;
+    cx.add_to_counter(&keys::payment_outcome_counter(cx.namespace(), &payment.provider, name), 1)?;
     let unknown_key = keys::order_with_unknown_payment(cx.namespace(), &order.sale, &order.id);
     if outcome == Outcome::Unknown {
         return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
@@ -43,7 +43,7 @@ pub(crate) fn record_outcome(
     if payment.status_query_count > 0 {
         cx.delete(&unknown_key)?;
     }
-    transition::update_counts(cx, order, |counts| {
+    transition::update_item_counts(cx, order, |counts| {
         counts.paying = counts.paying.saturating_sub(1);
         counts.declined += u64::from(outcome == Outcome::Declined);
     })
@@ -52,19 +52,19 @@ pub(crate) fn record_outcome(
 /// Returns the number of payments in this partition by namespace, provider and outcome.
 pub fn payment_outcome_counts(rows: &dyn Read) -> Result<Vec<([String; 3], i64)>, StoreError> {
     let with_labels = |(key, count): (Vec<u8>, i64)| {
-        let (provider, outcome) = keys::text_fields(&key);
+        let (provider, outcome) = keys::two_texts_after_namespace(&key);
         ([keys::namespace_of(&key), provider, outcome], count)
     };
-    Ok(stored::scan_counters(rows, keys::PAYMENT_OUTCOMES)?.into_iter().map(with_labels).collect())
+    Ok(stored::scan_counters(rows, keys::PAYMENT_OUTCOME_COUNTER)?.into_iter().map(with_labels).collect())
 }
 
 /// Summarizes the UNKNOWN payments of one sale, given by namespace and id, or of the whole partition.
-pub fn unknown_payments(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<UnknownPayments, StoreError> {
+pub fn unknown_payment_totals(rows: &dyn Read, sale: Option<(&str, &str)>) -> Result<UnknownPaymentTotals, StoreError> {
     let (from, to) = match sale {
-        Some((namespace, sale)) => keys::first_field_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale),
+        Some((namespace, sale)) => keys::sale_or_subject_range(keys::ORDER_WITH_UNKNOWN_PAYMENT, namespace, sale),
         None => (vec![keys::ORDER_WITH_UNKNOWN_PAYMENT], vec![keys::ORDER_WITH_UNKNOWN_PAYMENT + 1]),
     };
-    let mut summary = UnknownPayments::default();
+    let mut summary = UnknownPaymentTotals::default();
     rows.scan(&from, &to, &mut |_, value| {
         summary.count += 1;
         summary.oldest_started_at =

@@ -6,7 +6,7 @@ use scheduler::upgrade::{LEVEL_0_3, LEVEL_0_4};
 use super::order_record::{Order, OrderState, VoucherState};
 use super::transition::wrong_state_error;
 use crate::base::refusal::{Detail, Refusal};
-use crate::ledger::Day;
+use crate::ledger::KoreanDay;
 use crate::sale::command::CancelOrder;
 use crate::sale::terms::RefundTerms;
 
@@ -56,26 +56,33 @@ pub fn quote_cancellation(
 fn quote_completed(
     order: &Order,
     units: &[usize],
-    in_full: bool,
+    ignores_terms: bool,
     now: Timestamp,
     feature_level: u32,
 ) -> Result<CancelQuote, Refusal> {
     let unit_price_won = order.price_won / u64::from(order.units);
     // An operator may have refunded a part of the price already.
     let mut refundable_won = order.price_won - order.refund_won;
-    let terms = order.terms.clone().unwrap_or_default();
-    let terms =
-        if feature_level >= LEVEL_0_4 { terms.with_latest_start() } else { RefundTerms { latest_start: 0, ..terms } };
+    let terms = order.refund_terms.clone().unwrap_or_default();
+    let terms = if feature_level >= LEVEL_0_4 {
+        terms.with_latest_show_start()
+    } else {
+        RefundTerms { latest_show_start: 0, ..terms }
+    };
     let mut quote = CancelQuote::default();
     for &unit in units {
         let voucher = &order.vouchers[unit];
         let is_gift_card = voucher.value_won > 0 && feature_level >= LEVEL_0_3;
         // A gift card that an operator gave manually has a balance, but no price.
-        let full_won =
+        let refund_without_fee_won =
             unit_price_won.min(refundable_won).min(if is_gift_card { voucher.balance_won() } else { unit_price_won });
-        let won = if in_full { full_won } else { unit_refund(order, &terms, unit, unit_price_won, now)?.min(full_won) };
+        let won = if ignores_terms {
+            refund_without_fee_won
+        } else {
+            unit_refund(order, &terms, unit, unit_price_won, now)?.min(refund_without_fee_won)
+        };
         quote.unit_refunds.push((unit, won));
-        quote.fee_won += full_won - won;
+        quote.fee_won += refund_without_fee_won - won;
         refundable_won -= won;
     }
     // After an operator's refund, the fee of one unit may have gone into the refund of a later one. The seller cannot
@@ -86,7 +93,7 @@ fn quote_completed(
 
 /// Returns the selected units that are not cancelled yet, counted from 0.
 fn selected_units(order: &Order, command: &CancelOrder) -> Result<Vec<usize>, Refusal> {
-    let CancelOrder { units, seats, vouchers, .. } = command;
+    let CancelOrder { units, seats, voucher_numbers: vouchers, .. } = command;
     if seats.iter().any(|seat| !order.seats.contains(seat)) {
         return Err(Refusal::invalid("seats", format!("seats of this order: {:?}", order.seats)));
     }
@@ -133,16 +140,16 @@ fn unit_refund(
     let voucher = &order.vouchers[unit];
     let voucher_detail = Detail::text("voucher", unit + 1);
     if !voucher.transferred_to.is_empty() {
-        return Err(Refusal::with_reason(
+        return Err(Refusal::from_public_reason(
             "NOT_CANCELLABLE",
             "a voucher of the order was passed to another user",
             [voucher_detail],
         ));
     }
     let days_since_order =
-        Day::containing(now).0.saturating_sub(Day::containing(Timestamp::from_millis(order.placed_at)).0);
+        KoreanDay::containing(now).0.saturating_sub(KoreanDay::containing(Timestamp::from_millis(order.placed_at)).0);
     match (voucher.state(now), &terms.gift_card) {
-        (VoucherState::Used, _) => Err(Refusal::with_reason(
+        (VoucherState::Used, _) => Err(Refusal::from_public_reason(
             "WRONG_STATE",
             "a voucher of the order was used",
             [Detail::text("state", "USED"), voucher_detail],
@@ -156,10 +163,10 @@ fn unit_refund(
         ),
         // Below feature level 4, moving a show to an earlier date also shortened the validity of its tickets. They can
         // still be cancelled until the latest start that the show has had.
-        (VoucherState::Expired, None) if now.as_millis() >= terms.latest_start => {
+        (VoucherState::Expired, None) if now.as_millis() >= terms.latest_show_start => {
             let details =
                 [Detail::text("state", "EXPIRED"), Detail::timestamp("expiredAt", voucher.expires_at), voucher_detail];
-            Err(Refusal::with_reason("TOO_LATE", "a voucher of the order has expired", details))
+            Err(Refusal::from_public_reason("TOO_LATE", "a voucher of the order has expired", details))
         }
         (VoucherState::Issued | VoucherState::Revoked | VoucherState::Expired, None) => {
             terms.refund_won(unit_price_won, days_since_order, now)

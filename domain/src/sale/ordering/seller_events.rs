@@ -90,7 +90,7 @@ pub(crate) fn schedule(cx: &mut Context, order: &Order, topic: &str, change: Ord
     let payload = encode_order_json(order, cx.has_feature_level_3().then_some(event_name))?;
     event::schedule(
         cx,
-        SellerEvent { name: event_name, subject: &order.qualified_id(), purpose: Purpose::Notify, topic, payload },
+        SellerEvent { name: event_name, subject: &order.sale_and_order_id(), purpose: Purpose::Notify, topic, payload },
     )
 }
 

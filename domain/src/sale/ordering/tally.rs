@@ -44,7 +44,7 @@ pub struct TallyOfItem {
     pub item: String,
     /// Duplicate orders.
     #[prost(uint64, tag = "2")]
-    pub repeated: u64,
+    pub duplicate_requests: u64,
     /// Rejections by reason.
     #[prost(message, repeated, tag = "3")]
     pub refused: Vec<RejectionCount>,
@@ -72,14 +72,14 @@ pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandO
         &listed_rejections,
         reported.map(|rejection| rejection.count).sum::<u64>() + closed_count,
     )?;
-    for TallyOfItem { item, repeated, refused } in items {
+    for TallyOfItem { item, duplicate_requests: repeated, refused } in items {
         // Skip an item that was removed.
         if cx.get_raw(&keys::item_of_sale(cx.namespace(), &sale, &item))?.is_none() {
             continue;
         }
         let key = keys::item_counts(cx.namespace(), &sale, &item);
         let mut counts: ItemCounts = cx.get("counts", &key)?.unwrap_or_default();
-        counts.repeated += repeated;
+        counts.duplicate_requests += repeated;
         for rejection in refused {
             match counts.refused.binary_search_by(|stored| stored.reason.cmp(&rejection.reason)) {
                 Ok(index) => counts.refused[index].count += rejection.count,

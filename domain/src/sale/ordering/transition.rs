@@ -33,7 +33,7 @@ pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainErro
     dates::clear_latest_start_below_level_4(cx, order);
     let row = dates::row_without_provisional_dates(cx, &item_of(cx, order)?, order)?;
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
-    cx.notify_watchers(&order_watch_id(&order.qualified_id()));
+    cx.notify_watchers(&order_watch_id(&order.sale_and_order_id()));
     Ok(())
 }
 
@@ -43,7 +43,7 @@ pub fn order_watch_id(qualified_id: &str) -> String {
 }
 
 /// Appends an event to the order's history.
-pub(crate) fn add_event(cx: &Context, order: &mut Order, description: &str) {
+pub(crate) fn add_history_event(cx: &Context, order: &mut Order, description: &str) {
     let event =
         Event { at: cx.now().as_millis(), state: order.state, what: description.to_owned(), log_index: cx.log_index() };
     if order.events.len() >= EVENTS_MAX {
@@ -66,13 +66,13 @@ pub(crate) fn change_state(
             wrong_state_error(from, format!("the order is {}, it cannot become {}", from.name(), to.name())).into()
         );
     }
-    update_counts(cx, order, |counts| {
+    update_item_counts(cx, order, |counts| {
         // `pending`, `failed` and `cancelled` count orders, not units.
         counts.pending -= u64::from(from == OrderState::Pending);
         match to {
             OrderState::Completed => {
-                counts.held -= order.units;
-                counts.sold += order.units;
+                counts.held_units -= order.units;
+                counts.sold_units += order.units;
             }
             OrderState::Failed => counts.failed += 1,
             OrderState::Cancelled => counts.cancelled += 1,
@@ -83,7 +83,7 @@ pub(crate) fn change_state(
     order.awaits_approval = false;
     if to == OrderState::Completed {
         seats::write_seat_rows(cx, order)?;
-        sold_out::close_if_last_order(cx, order)?;
+        sold_out::close_sale_if_sold_out(cx, order)?;
         line::leave_after_completed_order(cx, &order.sale, &order.user)?;
     }
     add_event_and_notify_seller(cx, order, OrderChange::NewState, description)
@@ -97,13 +97,13 @@ pub(crate) fn add_event_and_notify_seller(
     description: &str,
 ) -> Result<(), DomainError> {
     order.version = cx.generation().number();
-    add_event(cx, order, description);
-    let topic = item_of(cx, order)?.topic;
-    seller_events::schedule(cx, order, &topic, change)
+    add_history_event(cx, order, description);
+    let order_events_topic = item_of(cx, order)?.topic;
+    seller_events::schedule(cx, order, &order_events_topic, change)
 }
 
 /// Changes the counters of the order's item.
-pub(crate) fn update_counts(
+pub(crate) fn update_item_counts(
     cx: &mut Context,
     order: &Order,
     change: impl FnOnce(&mut ItemCounts),
@@ -125,15 +125,15 @@ pub(crate) fn release_units(
     let mut freed = 0;
     for unit in units {
         released += 1;
-        let is_freed = order.seats.get(unit).map_or(Ok(true), |seat| seats::vacate(cx, order, seat))?;
+        let is_freed = order.seats.get(unit).map_or(Ok(true), |seat| seats::free_if_order_has_it(cx, order, seat))?;
         freed += u32::from(is_freed);
     }
-    update_counts(cx, order, |counts| match order.state() {
-        OrderState::Pending => counts.held -= freed,
-        _ => counts.sold -= freed,
+    update_item_counts(cx, order, |counts| match order.state() {
+        OrderState::Pending => counts.held_units -= freed,
+        _ => counts.sold_units -= freed,
     })?;
     // The user's units are counted under the *storage name*, which the items of one show share.
-    let key = keys::buyer_units(cx.namespace(), &order.sale, &order.storage_name(), &order.user);
+    let key = keys::buyer_units(cx.namespace(), &order.sale, &order.item_storage_name(), &order.user);
     let buyer: BuyerUnits = cx.get("buyer", &key)?.unwrap_or_default();
     match buyer.units.saturating_sub(released) {
         0 => cx.delete(&key),
@@ -143,5 +143,5 @@ pub(crate) fn release_units(
 
 /// Returns the rejection of a command that an order in this state does not allow.
 pub(crate) fn wrong_state_error(state: OrderState, text: impl Into<String>) -> Refusal {
-    Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", state.name())])
+    Refusal::from_public_reason("WRONG_STATE", text, [Detail::text("state", state.name())])
 }

@@ -14,7 +14,7 @@ use crate::payment::{self, Outcome, Payment, SettlePayment};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger_id` is completed. There is one
 /// if the trigger ends the hold of an order whose payment still waits for the result of its first capture call.
-pub fn find_payment_withdrawal(
+pub fn find_capture_trigger_to_withdraw(
     rows: &dyn Read,
     namespace: &str,
     trigger_id: &str,
@@ -27,12 +27,14 @@ pub fn find_payment_withdrawal(
     else {
         return Ok(None);
     };
-    let Some(confirm_trigger) = read::get(rows, namespace, &payment.trigger_id)? else { return Ok(None) };
+    let Some(confirm_trigger) = read::get_trigger(rows, namespace, &payment.confirm_or_query_trigger_id)? else {
+        return Ok(None);
+    };
     let settle = SettlePayment { payment: payment.id, outcome: Outcome::NotReached.into(), ..SettlePayment::default() };
     let business = stored::encode_command(SettlePayment::COMMAND_FIELD_NUMBER, &settle).into();
     Ok(Some(Withdrawal {
         namespace: namespace.to_owned(),
-        id: payment.trigger_id,
+        id: payment.confirm_or_query_trigger_id,
         generation: confirm_trigger.generation,
         business_command: business,
     }))

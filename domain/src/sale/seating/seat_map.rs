@@ -52,7 +52,7 @@ fn is_number(text: &str) -> bool {
 
 impl SeatBlock {
     /// Returns whether the section has several words, which needs feature level 3.
-    pub(crate) fn has_compound_section(&self) -> bool {
+    pub(crate) fn has_multiword_section_name(&self) -> bool {
         self.section.contains([' ', '-'])
     }
 

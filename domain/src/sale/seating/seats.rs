@@ -56,7 +56,7 @@ pub struct SeatOccupancy {
 }
 
 /// Rejects seats that the item does not have, and an order without seats for an item that has some.
-pub(crate) fn check_names(item: &Item, seats: &[String]) -> Result<(), Refusal> {
+pub(crate) fn check_seats_match_item(item: &Item, seats: &[String]) -> Result<(), Refusal> {
     let exists = |name: &str| {
         SeatName::parse(name).is_some_and(|name| item.seats.iter().any(|block| block.index_of(name).is_some()))
     };
@@ -94,7 +94,7 @@ pub(crate) fn check_free(
         return Ok(Ok(taken_over));
     }
     let text = format!("somebody else has {}", taken.join(", "));
-    Ok(Err(Refusal::with_reason("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
+    Ok(Err(Refusal::from_public_reason("SEAT_TAKEN", text, [Detail::text("seats", taken.join(","))])))
 }
 
 /// Writes the seat rows of an order from its current state. All its seats must be its own or free.
@@ -105,14 +105,14 @@ pub(crate) fn write_seat_rows(cx: &mut Context, order: &Order) -> Result<(), Dom
     let item = if order.show.is_empty() { String::new() } else { order.item.clone() };
     let seat = Seat { order: order.id.clone(), free_at, sold, item };
     for name in &order.seats {
-        cx.put(&keys::seat(cx.namespace(), &order.sale, &order.storage_name(), name), &seat)?;
+        cx.put(&keys::seat(cx.namespace(), &order.sale, &order.item_storage_name(), name), &seat)?;
     }
     Ok(())
 }
 
 /// Frees a seat if the order still has it, and returns whether it did.
-pub(crate) fn vacate(cx: &mut Context, order: &Order, name: &str) -> Result<bool, DomainError> {
-    let key = keys::seat(cx.namespace(), &order.sale, &order.storage_name(), name);
+pub(crate) fn free_if_order_has_it(cx: &mut Context, order: &Order, name: &str) -> Result<bool, DomainError> {
+    let key = keys::seat(cx.namespace(), &order.sale, &order.item_storage_name(), name);
     let has_seat = cx.get::<Seat>("seat", &key)?.is_some_and(|seat| seat.order == order.id);
     if has_seat {
         cx.delete(&key)?;

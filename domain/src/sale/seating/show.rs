@@ -6,7 +6,7 @@
 
 use super::seat_map::SeatBlock;
 use crate::base::refusal::Refusal;
-use crate::sale::command::ItemStock;
+use crate::sale::command::ItemWithCounts;
 use crate::sale::record::Item;
 
 /// Rejects items that name the same show and do not fit together.
@@ -30,7 +30,7 @@ pub(crate) fn check_price_classes(items: &[Item], seats_max: u32) -> Result<(), 
             if item.user_limit != first.user_limit {
                 return invalid(index, "user_limit", same_as_first());
             }
-            if !items[..index].iter().any(|other| have_same_seats(item, other)) {
+            if !items[..index].iter().any(|other| share_show_and_seats(item, other)) {
                 blocks.extend(item.seats.iter().map(|block| (block, index)));
             }
         }
@@ -51,16 +51,16 @@ pub(crate) fn check_price_classes(items: &[Item], seats_max: u32) -> Result<(), 
     Ok(())
 }
 
-pub(crate) fn have_same_seats(one: &Item, other: &Item) -> bool {
+pub(crate) fn share_show_and_seats(one: &Item, other: &Item) -> bool {
     !one.show.is_empty() && one.show == other.show && !one.seats.is_empty() && one.seats == other.seats
 }
 
-fn offer_same_seats(one: &ItemStock, other: &ItemStock) -> bool {
-    one.item.as_ref().zip(other.item.as_ref()).is_some_and(|(one, other)| have_same_seats(one, other))
+fn offer_same_seats(one: &ItemWithCounts, other: &ItemWithCounts) -> bool {
+    one.item.as_ref().zip(other.item.as_ref()).is_some_and(|(one, other)| share_show_and_seats(one, other))
 }
 
 /// Sets `taken_by_other_price_classes` of all items of a sale.
-pub(crate) fn set_taken_by_other_price_classes(items: &mut [ItemStock]) {
+pub(crate) fn set_taken_by_other_price_classes(items: &mut [ItemWithCounts]) {
     for index in 0..items.len() {
         let sharing_items =
             items.iter().enumerate().filter(|(other, item)| *other != index && offer_same_seats(&items[index], item));
@@ -70,7 +70,7 @@ pub(crate) fn set_taken_by_other_price_classes(items: &mut [ItemStock]) {
 }
 
 /// Returns the free units of these items. A seat that several of them offer counts once.
-pub fn distinct_free_units(items: &[&ItemStock]) -> u32 {
+pub fn distinct_free_units(items: &[&ItemWithCounts]) -> u32 {
     let is_first = |index: &usize| !items[..*index].iter().any(|other| offer_same_seats(items[*index], other));
     (0..items.len()).filter(is_first).map(|index| items[index].free_units()).sum()
 }

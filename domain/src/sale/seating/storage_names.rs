@@ -6,20 +6,20 @@
 
 use std::collections::BTreeSet;
 
-use super::show::have_same_seats;
+use super::show::share_show_and_seats;
 use crate::base::refusal::{Detail, Refusal};
-use crate::sale::command::ItemStock;
+use crate::sale::command::ItemWithCounts;
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::Item;
 
 /// Sets two fields of the new items of a sale: `original_storage_name`, the name that is kept from before the show, and
 /// `other_storage_names`, those of the show's other items. Both stay empty unless an item had orders before it had its
 /// show.
-pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
+pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemWithCounts]) {
     let own_name = |item: &Item| name_to_keep(item, stored_items);
     for index in 0..items.len() {
         let item = &items[index];
-        let name_of_same_seats = || items.iter().filter(|other| have_same_seats(item, other)).find_map(own_name);
+        let name_of_same_seats = || items.iter().filter(|other| share_show_and_seats(item, other)).find_map(own_name);
         items[index].original_storage_name =
             own_name(item).or_else(name_of_same_seats).filter(|_| !item.show.is_empty()).unwrap_or_default();
     }
@@ -33,23 +33,24 @@ pub(crate) fn assign(items: &mut [Item], stored_items: &[ItemStock]) {
 
 /// Returns the `original_storage_name` that an item needs because of its existing orders, or `None` if it has no
 /// orders.
-fn name_to_keep(item: &Item, stored_items: &[ItemStock]) -> Option<String> {
-    let with_orders = stored_items.iter().filter(|old| old.counts.as_ref().is_some_and(|counts| counts.orders > 0));
+fn name_to_keep(item: &Item, stored_items: &[ItemWithCounts]) -> Option<String> {
+    let with_orders =
+        stored_items.iter().filter(|old| old.counts.as_ref().is_some_and(|counts| counts.orders_placed > 0));
     let old = with_orders.filter_map(|old| old.item.as_ref()).find(|old| old.id == item.id)?;
     Some(if old.show.is_empty() { old.id.clone() } else { old.original_storage_name.clone() })
 }
 
 /// Rejects price classes with the same seats that have sold them independently.
-pub(crate) fn check_shared_seats(items: &[Item]) -> Result<(), Refusal> {
+pub(crate) fn reject_independently_sold_seats(items: &[Item]) -> Result<(), Refusal> {
     for item in items {
         if let Some(other) =
-            items.iter().find(|other| have_same_seats(item, other) && other.storage_name() != item.storage_name())
+            items.iter().find(|other| share_show_and_seats(item, other) && other.storage_name() != item.storage_name())
         {
             let text = format!(
                 "{:?} and {:?} have the same seats, and separate orders for them: they cannot share the show {:?}",
                 item.id, other.id, item.show
             );
-            return Err(Refusal::with_reason("WRONG_STATE", text, [Detail::text("item", &item.id)]));
+            return Err(Refusal::from_public_reason("WRONG_STATE", text, [Detail::text("item", &item.id)]));
         }
     }
     Ok(())

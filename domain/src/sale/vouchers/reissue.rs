@@ -25,24 +25,25 @@ pub(crate) fn reissue(cx: &mut Context, mut command: ReissueVoucher) -> Result<C
     if command.request_id.len() != 16 {
         return Err(Refusal::invalid("request_id", "one: a repeat would replace the code again").into());
     }
-    if !command.user.is_empty() {
-        check_user_id("user_id", &command.user)?;
+    if !command.new_holder.is_empty() {
+        check_user_id("user_id", &command.new_holder)?;
     }
     // Every retry brings another random code, so the code is left out of the digest that identifies duplicates.
     let code = command.code.take().unwrap_or_default();
     let mut order = transition::find_order(cx, &command.sale, &command.order)?;
-    let qualified_id = order.qualified_id();
+    let qualified_id = order.sale_and_order_id();
     let request = IdempotentRequest::new(RequestKind::ReissueVoucher, &command.request_id, &command);
     if let Some(original) = request.find_original(cx, &qualified_id, &order.recent_requests)? {
         return Ok(original.replayed_outcome(Answer::with_order(order)));
     }
-    let index = reissuable_index(cx, &order, command.voucher)?;
+    let index = reissuable_index(cx, &order, command.voucher_number)?;
     voucher::replace_code(cx, &mut order, index, code)?;
-    let description = if command.user.is_empty() || command.user == order.voucher_holder(&order.vouchers[index]) {
-        "got a new code"
-    } else {
-        change_holder(cx, &mut order, index, command.user)?
-    };
+    let description =
+        if command.new_holder.is_empty() || command.new_holder == order.voucher_holder(&order.vouchers[index]) {
+            "got a new code"
+        } else {
+            change_holder(cx, &mut order, index, command.new_holder)?
+        };
     transition::add_event_and_notify_seller(
         cx,
         &mut order,
@@ -73,7 +74,11 @@ fn reissuable_index(cx: &Context, order: &Order, number: u32) -> Result<usize, R
         VoucherState::Revoked => "REVOKED",
     };
     let text = "a voucher that is used up or revoked cannot be reissued";
-    Err(Refusal::with_reason("WRONG_STATE", text, [Detail::text("state", state), Detail::text("voucher", index + 1)]))
+    Err(Refusal::from_public_reason(
+        "WRONG_STATE",
+        text,
+        [Detail::text("state", state), Detail::text("voucher", index + 1)],
+    ))
 }
 
 /// Changes the holder of a voucher, and returns the words for the order's history.

@@ -11,7 +11,7 @@ use scheduler::store::{Read, StoreError};
 use crate::base::context::Context;
 use crate::base::{keys, stored};
 use crate::sale::ordering::order_record::{INLINE_USES_MAX, VoucherUse};
-use crate::sale::read::FoundVoucher;
+use crate::sale::read::VoucherWithOrder;
 
 /// The effect that an earlier request with the same id had on a voucher.
 pub(crate) enum KnownRequest {
@@ -36,7 +36,7 @@ struct RequestIdRow {
 pub fn list_voucher_uses(
     rows: &dyn Read,
     namespace: &str,
-    found: &FoundVoucher,
+    found: &VoucherWithOrder,
     before: u32,
     max: usize,
 ) -> Result<Vec<(u32, VoucherUse)>, StoreError> {
@@ -49,14 +49,14 @@ pub fn list_voucher_uses(
 }
 
 /// Returns the number of the newest use; 0 if there is none.
-pub(crate) fn count(found: &FoundVoucher) -> u32 {
+pub(crate) fn count(found: &VoucherWithOrder) -> u32 {
     found.voucher().archived_use_count + found.voucher().uses.len() as u32
 }
 
 pub(crate) fn get(
     rows: &dyn Read,
     namespace: &str,
-    found: &FoundVoucher,
+    found: &VoucherWithOrder,
     number: u32,
 ) -> Result<Option<VoucherUse>, StoreError> {
     match inline_index(found, number) {
@@ -67,9 +67,9 @@ pub(crate) fn get(
 }
 
 /// Returns what a request id has done to this voucher, or `None` if it is new or empty.
-pub(crate) fn find_request(
+pub(crate) fn find_by_request_id(
     cx: &Context,
-    found: &FoundVoucher,
+    found: &VoucherWithOrder,
     request_id: &Bytes,
 ) -> Result<Option<KnownRequest>, DomainError> {
     if request_id.is_empty() {
@@ -92,7 +92,7 @@ pub(crate) fn find_request(
 }
 
 /// Adds a use. The caller saves the order.
-pub(crate) fn push(cx: &mut Context, found: &mut FoundVoucher, new_use: VoucherUse) -> Result<(), DomainError> {
+pub(crate) fn push(cx: &mut Context, found: &mut VoucherWithOrder, new_use: VoucherUse) -> Result<(), DomainError> {
     if found.voucher().uses.len() >= INLINE_USES_MAX {
         let oldest = found.voucher_mut().uses.remove(0);
         if cx.has_feature_level_3() {
@@ -114,7 +114,7 @@ pub(crate) fn push(cx: &mut Context, found: &mut FoundVoucher, new_use: VoucherU
 /// Replaces an existing use. The caller saves the order.
 pub(crate) fn replace(
     cx: &mut Context,
-    found: &mut FoundVoucher,
+    found: &mut VoucherWithOrder,
     number: u32,
     changed_use: VoucherUse,
 ) -> Result<(), DomainError> {
@@ -129,7 +129,7 @@ pub(crate) fn replace(
 /// command writes nothing, so such a return is applied as a success, and the server reports it as an error.
 pub(crate) fn record_early_return(
     cx: &mut Context,
-    found: &FoundVoucher,
+    found: &VoucherWithOrder,
     request_id: &Bytes,
 ) -> Result<(), DomainError> {
     cx.put(
@@ -139,14 +139,14 @@ pub(crate) fn record_early_return(
 }
 
 /// Returns the index of a use in the voucher's own list; `None` if it is archived.
-fn inline_index(found: &FoundVoucher, number: u32) -> Option<usize> {
+fn inline_index(found: &VoucherWithOrder, number: u32) -> Option<usize> {
     number.checked_sub(found.voucher().archived_use_count + 1).map(|index| index as usize)
 }
 
-fn use_key(namespace: &str, found: &FoundVoucher, number: u32) -> Vec<u8> {
-    keys::voucher_use(namespace, &found.order.qualified_id(), found.voucher_index as u32, number)
+fn use_key(namespace: &str, found: &VoucherWithOrder, number: u32) -> Vec<u8> {
+    keys::voucher_use(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, number)
 }
 
-pub(super) fn request_id_key(namespace: &str, found: &FoundVoucher, request_id: &[u8]) -> Vec<u8> {
-    keys::voucher_request(namespace, &found.order.qualified_id(), found.voucher_index as u32, request_id)
+pub(super) fn request_id_key(namespace: &str, found: &VoucherWithOrder, request_id: &[u8]) -> Vec<u8> {
+    keys::voucher_request(namespace, &found.order.sale_and_order_id(), found.voucher_index as u32, request_id)
 }

@@ -13,8 +13,8 @@ use crate::base::business::CommandOutcome;
 use crate::base::context::Context;
 use crate::base::keys;
 use crate::base::refusal::{Detail, Refusal};
-use crate::base::secret::Secret;
-use crate::redemption::{ShopCallAllowance, ShopKey, other_shops_use_error, use_returned_error};
+use crate::base::secret::HashedAndEncryptedSecret;
+use crate::redemption::{ShopApiKey, ShopCallAllowance, other_shops_use_error, redemption_already_undone_error};
 use crate::sale::command::{Answer, ReturnVoucher, UseVoucher};
 use crate::sale::ordering::order_record::{Order, Voucher, VoucherLocation, VoucherState, VoucherUse};
 use crate::sale::ordering::seller_events::{self, OrderChange};
@@ -30,7 +30,7 @@ const FORMER_CODES_MAX: usize = 8;
 pub(crate) fn issue(
     cx: &mut Context,
     order: &Order,
-    codes: Vec<Secret>,
+    codes: Vec<HashedAndEncryptedSecret>,
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
@@ -41,13 +41,13 @@ pub(crate) fn issue(
     for (unit, code) in (0..).zip(&codes) {
         index_code(cx, order, unit, code)?;
     }
-    let value_won = order.terms.as_ref().map_or(0, |terms| terms.gift_card_value_won);
+    let value_won = order.refund_terms.as_ref().map_or(0, |terms| terms.gift_card_value_won);
     let voucher = |code| Voucher { code: Some(code), expires_at, value_won, ..Voucher::default() };
     Ok(codes.into_iter().map(voucher).collect())
 }
 
 /// Makes a new code lead to the order's voucher at index `unit`.
-fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &Secret) -> Result<(), DomainError> {
+fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &HashedAndEncryptedSecret) -> Result<(), DomainError> {
     let key = keys::voucher(cx.namespace(), &code.hash);
     if code.hash.is_empty() || cx.get_raw(&key)?.is_some() {
         return Err(Refusal::secret_collision("code").into());
@@ -56,7 +56,12 @@ fn index_code(cx: &mut Context, order: &Order, unit: u32, code: &Secret) -> Resu
 }
 
 /// Gives the order's voucher at index `unit` a new code. The caller saves the order.
-pub(crate) fn replace_code(cx: &mut Context, order: &mut Order, unit: usize, code: Secret) -> Result<(), DomainError> {
+pub(crate) fn replace_code(
+    cx: &mut Context,
+    order: &mut Order,
+    unit: usize,
+    code: HashedAndEncryptedSecret,
+) -> Result<(), DomainError> {
     index_code(cx, order, unit as u32, &code)?;
     let row = VoucherLocation { sale: order.sale.clone(), order: order.id.clone(), voucher_index: unit as u32 };
     let voucher = &mut order.vouchers[unit];
@@ -80,7 +85,7 @@ fn replaced_code_name(hash: &[u8]) -> Vec<u8> {
     [hash, b" replaced"].concat()
 }
 
-impl read::FoundVoucher {
+impl read::VoucherWithOrder {
     /// Returns the voucher whose code had this hash, if that was replaced after a use.
     pub fn find_by_replaced_code(
         rows: &dyn Read,
@@ -130,24 +135,25 @@ pub(crate) fn redeem(cx: &mut Context, command: UseVoucher) -> Result<CommandOut
         amount_won,
         key_id,
     };
-    match uses::find_request(cx, &found, &new_use.request_id)? {
+    match uses::find_by_request_id(cx, &found, &new_use.request_id)? {
         Some(KnownRequest::Use(_, original)) => {
             check_duplicate_use(cx, &original, &new_use, shop_key.as_ref())?;
             return Ok(CommandOutcome {
                 log_index: original.log_index,
-                time: original.at,
+                decided_at_ms: original.at,
                 ..CommandOutcome::replayed(found.into_answer())
             });
         }
         // The return of this use has arrived before the use itself.
-        Some(KnownRequest::ReturnedEarly(at)) => return Err(use_returned_error(at).into()),
+        Some(KnownRequest::ReturnedEarly(at)) => return Err(redemption_already_undone_error(at).into()),
         None => {}
     }
     let voucher = found.voucher();
     check_usable(cx, &found.order, voucher)?;
     check_amount(voucher, amount_won)?;
     // The text is the advice in the rejection.
-    load_shop_allowance(cx, &found, shop_key.as_ref())?.count_use(cx, "support can give the voucher a new code")?;
+    load_shop_allowance(cx, &found, shop_key.as_ref())?
+        .count_use_or_reject(cx, "support can give the voucher a new code")?;
     let before = counted_usage(voucher);
     found.voucher_mut().spent_won += amount_won;
     uses::push(cx, &mut found, new_use)?;
@@ -162,18 +168,18 @@ fn check_usable(cx: &Context, order: &Order, voucher: &Voucher) -> Result<(), Re
         VoucherState::Used => {
             let used_at = Detail::timestamp("usedAt", voucher.last_unreturned_use().map_or(0, |used| used.at));
             let details = [Detail::text("state", "USED"), used_at];
-            Err(Refusal::with_reason("WRONG_STATE", "the voucher was used before", details))
+            Err(Refusal::from_public_reason("WRONG_STATE", "the voucher was used before", details))
         }
         VoucherState::Revoked => Err(revoked_error(voucher.revoked_at)),
         VoucherState::Expired => {
             let details = [Detail::text("state", "EXPIRED"), Detail::timestamp("expiredAt", voucher.expires_at)];
-            Err(Refusal::with_reason("TOO_LATE", "the voucher has expired", details))
+            Err(Refusal::from_public_reason("TOO_LATE", "the voucher has expired", details))
         }
     }
 }
 
 /// Rejects a voucher that is not for the sale, item or show that the caller, such as an entrance gate, expects.
-fn check_expected_item(found: &read::FoundVoucher, command: &UseVoucher) -> Result<(), Refusal> {
+fn check_expected_item(found: &read::VoucherWithOrder, command: &UseVoucher) -> Result<(), Refusal> {
     let order = &found.order;
     // ListShows lists an item without a show under the item's id.
     let show = if order.show.is_empty() { &order.item } else { &order.show };
@@ -188,7 +194,7 @@ fn check_expected_item(found: &read::FoundVoucher, command: &UseVoucher) -> Resu
     let show_text = if order.show.is_empty() { String::new() } else { format!(" and the show {show:?}") };
     let text = format!("the voucher is for the item {:?}{show_text} of the sale {:?}", order.item, order.sale);
     let details = [("saleId", &order.sale), ("itemId", &order.item), ("show", show)];
-    Err(Refusal::with_reason("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
+    Err(Refusal::from_public_reason("WRONG_ITEM", text, details.map(|(name, value)| Detail::text(name, value))))
 }
 
 /// Rejects a use with the request id of `original`, unless it repeats `original` and that is still in effect.
@@ -196,7 +202,7 @@ fn check_duplicate_use(
     cx: &Context,
     original: &VoucherUse,
     repeat: &VoucherUse,
-    shop_key: Option<&ShopKey>,
+    shop_key: Option<&ShopApiKey>,
 ) -> Result<(), Refusal> {
     if original.amount_won != repeat.amount_won {
         let expected = format!("another one: this one has spent {} won", original.amount_won);
@@ -208,11 +214,11 @@ fn check_duplicate_use(
     if original.shop != repeat.shop || !is_callers_use(original, shop_key) {
         return Err(Refusal::invalid("request_id", "another one: this one was used at another shop"));
     }
-    if original.returned_at == 0 { Ok(()) } else { Err(use_returned_error(original.returned_at)) }
+    if original.returned_at == 0 { Ok(()) } else { Err(redemption_already_undone_error(original.returned_at)) }
 }
 
 /// Returns whether a caller may treat a use as its own. Only callers with a shop's API key (`shop_key`) are limited.
-fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool {
+fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopApiKey>) -> bool {
     shop_key.is_none_or(|key| {
         voucher_use.key_id.is_empty() || key.is_same_key_or_shop(&voucher_use.key_id, &voucher_use.shop)
     })
@@ -221,8 +227,8 @@ fn is_callers_use(voucher_use: &VoucherUse, shop_key: Option<&ShopKey>) -> bool 
 /// Loads the counts that limit how often one shop can use and return this code.
 fn load_shop_allowance(
     cx: &Context,
-    found: &read::FoundVoucher,
-    caller: Option<&ShopKey>,
+    found: &read::VoucherWithOrder,
+    caller: Option<&ShopApiKey>,
 ) -> Result<ShopCallAllowance, DomainError> {
     let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
     ShopCallAllowance::load(cx, code, caller, |name| uses::request_id_key(cx.namespace(), found, name))
@@ -239,10 +245,10 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
         let number = if command.use_number == 0 { uses::count(&found) } else { command.use_number };
         uses::get(cx, cx.namespace(), &found, number)?.map(|voucher_use| KnownRequest::Use(number, voucher_use))
     } else {
-        uses::find_request(cx, &found, &command.use_request_id)?
+        uses::find_by_request_id(cx, &found, &command.use_request_id)?
     };
     let allowance = load_shop_allowance(cx, &found, command.shop_key.as_ref())?;
-    let unknown_use = |found: read::FoundVoucher| Answer { is_use_unknown: true, ..found.into_answer() };
+    let unknown_use = |found: read::VoucherWithOrder| Answer { is_use_unknown: true, ..found.into_answer() };
     let (number, target) = match target {
         Some(KnownRequest::Use(number, target)) => (number, target),
         Some(KnownRequest::ReturnedEarly(_)) => return Ok(CommandOutcome::replayed(unknown_use(found))),
@@ -259,7 +265,7 @@ pub(crate) fn return_use(cx: &mut Context, command: &ReturnVoucher) -> Result<Co
         }
         None => {
             let details = [Detail::text("state", "ISSUED")];
-            return Err(Refusal::with_reason("WRONG_STATE", "the voucher has no such use", details).into());
+            return Err(Refusal::from_public_reason("WRONG_STATE", "the voucher has no such use", details).into());
         }
     };
     if !is_callers_use(&target, command.shop_key.as_ref()) {
@@ -288,7 +294,7 @@ struct CountedUsage {
 }
 
 fn counted_usage(voucher: &Voucher) -> CountedUsage {
-    if voucher.is_in_item_counts {
+    if voucher.are_uses_in_item_counts {
         CountedUsage { used: voucher.is_used().into(), spent_won: voucher.spent_won }
     } else {
         CountedUsage::default()
@@ -299,16 +305,16 @@ fn counted_usage(voucher: &Voucher) -> CountedUsage {
 /// counters.
 fn save(
     cx: &mut Context,
-    found: &mut read::FoundVoucher,
+    found: &mut read::VoucherWithOrder,
     before: CountedUsage,
     change: OrderChange,
 ) -> Result<(), DomainError> {
     if !cx.has_feature_level_3() {
         return transition::save(cx, &mut found.order);
     }
-    found.voucher_mut().is_in_item_counts = true;
+    found.voucher_mut().are_uses_in_item_counts = true;
     let after = counted_usage(found.voucher());
-    transition::update_counts(cx, &found.order, |counts| {
+    transition::update_item_counts(cx, &found.order, |counts| {
         counts.used = counts.used + after.used - before.used;
         counts.spent_won = counts.spent_won + after.spent_won - before.spent_won;
     })?;
@@ -319,7 +325,7 @@ fn save(
 
 fn revoked_error(at: u64) -> Refusal {
     let details = [Detail::text("state", "REVOKED"), Detail::timestamp("revokedAt", at)];
-    Refusal::with_reason("WRONG_STATE", "the order of the voucher was cancelled", details)
+    Refusal::from_public_reason("WRONG_STATE", "the order of the voucher was cancelled", details)
 }
 
 fn check_amount(voucher: &Voucher, won: u64) -> Result<(), Refusal> {
@@ -329,7 +335,7 @@ fn check_amount(voucher: &Voucher, won: u64) -> Result<(), Refusal> {
         (1.., 0) => Err(Refusal::invalid("amount_won", format!("what is spent of this gift card: 1 to {balance}"))),
         _ if won > balance => {
             let text = format!("the gift card has {balance} won, {won} were asked for");
-            Err(Refusal::with_reason("INSUFFICIENT_BALANCE", text, [Detail::text("balanceWon", balance)]))
+            Err(Refusal::from_public_reason("INSUFFICIENT_BALANCE", text, [Detail::text("balanceWon", balance)]))
         }
         _ => Ok(()),
     }
@@ -341,12 +347,14 @@ fn check_request_id(request: &Bytes) -> Result<(), Refusal> {
 
 /// Returns the voucher of a code. A replaced code counts only with the request id of a recorded use, so it can repeat
 /// or return that use, and cannot make a new one.
-fn find(cx: &Context, code_hash: &[u8], request_id: &Bytes) -> Result<read::FoundVoucher, DomainError> {
+fn find(cx: &Context, code_hash: &[u8], request_id: &Bytes) -> Result<read::VoucherWithOrder, DomainError> {
     if let Some(found) = read::voucher_by_code_hash(cx, cx.namespace(), code_hash)? {
         return Ok(found);
     }
-    match read::FoundVoucher::find_by_replaced_code(cx, cx.namespace(), code_hash)? {
-        Some(found) if matches!(uses::find_request(cx, &found, request_id)?, Some(KnownRequest::Use(..))) => Ok(found),
+    match read::VoucherWithOrder::find_by_replaced_code(cx, cx.namespace(), code_hash)? {
+        Some(found) if matches!(uses::find_by_request_id(cx, &found, request_id)?, Some(KnownRequest::Use(..))) => {
+            Ok(found)
+        }
         _ => Err(Refusal::not_found("voucher").into()),
     }
 }

@@ -65,7 +65,7 @@ fn save_block(cx: &mut Context, key: &[u8], block: &LeaverBitmap) -> Result<(), 
 pub(crate) fn add(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
     let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     block.insert(place.number);
-    queue.leavers += 1;
+    queue.leavers_to_skip += 1;
     save_block(cx, &key, &block)
 }
 
@@ -74,7 +74,7 @@ pub(crate) fn add(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place
 pub(crate) fn remove(cx: &mut Context, sale: &str, queue: &mut Queue, place: &Place) -> Result<(), DomainError> {
     let (key, mut block) = load_block(cx, sale, place.priority, place.number)?;
     if block.remove(place.number) {
-        queue.leavers -= 1;
+        queue.leavers_to_skip -= 1;
         save_block(cx, &key, &block)?;
     }
     Ok(())
@@ -92,21 +92,21 @@ pub(crate) fn admit_skipping_leavers(
 ) -> Result<u64, DomainError> {
     let mut offers = 0;
     for _ in 0..BLOCKS_PER_COMMAND {
-        if queue.leavers == 0 || offers == offers_max {
+        if queue.leavers_to_skip == 0 || offers == offers_max {
             return Ok(offers + queue.admit(offers_max - offers));
         }
-        let first_number = queue.admitted_up_to + 1;
-        let leavers_before = queue.leavers;
+        let first_number = queue.last_offered_or_skipped + 1;
+        let leavers_before = queue.leavers_to_skip;
         let (key, mut block) = load_block(cx, sale, is_priority, first_number)?;
         let last_number = queue.last_number.min((first_number / NUMBERS_PER_BLOCK + 1) * NUMBERS_PER_BLOCK - 1);
-        while queue.admitted_up_to < last_number && offers < offers_max {
-            if block.remove(queue.admitted_up_to + 1) {
+        while queue.last_offered_or_skipped < last_number && offers < offers_max {
+            if block.remove(queue.last_offered_or_skipped + 1) {
                 queue.skip_leaver();
             } else {
                 offers += queue.admit(1);
             }
         }
-        if queue.leavers != leavers_before {
+        if queue.leavers_to_skip != leavers_before {
             save_block(cx, &key, &block)?;
         }
     }
@@ -114,9 +114,9 @@ pub(crate) fn admit_skipping_leavers(
 }
 
 /// Deletes some blocks of a line whose counters were cleared, and returns whether there were any.
-pub(crate) fn delete_some_blocks(cx: &mut Context, sale: &str) -> Result<bool, DomainError> {
+pub(crate) fn delete_some_bitmap_blocks(cx: &mut Context, sale: &str) -> Result<bool, DomainError> {
     let block_keys =
-        cx.first_keys(keys::first_field_range(keys::LINE_LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
+        cx.first_keys(keys::sale_or_subject_range(keys::LINE_LEAVERS, cx.namespace(), sale), BLOCKS_PER_COMMAND)?;
     block_keys.iter().try_for_each(|key| cx.delete(key))?;
     Ok(!block_keys.is_empty())
 }

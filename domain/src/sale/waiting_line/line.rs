@@ -21,7 +21,7 @@ use crate::base::refusal::{Detail, Refusal};
 use crate::base::triggers::{self, Purpose};
 use crate::base::user_id::check_user_id;
 use crate::base::{keys, stored, subject};
-use crate::sale::command::{Answer, ExpireOffers, Kind, LineAction, MoveInLine};
+use crate::sale::command::{Answer, CommandKind, ExpireOffers, LineAction, MoveInLine};
 use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
@@ -53,7 +53,7 @@ pub(crate) fn read_counters(rows: &dyn Read, namespace: &str, sale: &str) -> Res
 impl LineStatus {
     /// Returns whether a command would change anything, or its rejection. The leader checks this first, so that
     /// duplicates and rejections cost no log entry.
-    pub fn is_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
+    pub fn would_be_changed_by(&self, command: &MoveInLine, now: Timestamp) -> Result<bool, Refusal> {
         // The generation identifies the place that the command is for. 0 means the user's newest place.
         let place = self
             .place
@@ -62,7 +62,7 @@ impl LineStatus {
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
         match (command.action(), place) {
             (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
-            (LineAction::Join, _) if state.is_over() => self.check_join(now).map(|()| true),
+            (LineAction::Join, _) if state.is_ended_or_absent() => self.check_join(now).map(|()| true),
             (LineAction::Join, _) => Ok(false),
             (LineAction::Enter, _) if state == PlaceState::Active => Ok(false),
             (LineAction::Enter, Some(place)) if state == PlaceState::Waiting => {
@@ -72,7 +72,7 @@ impl LineStatus {
                 let position = self.line.position(place);
                 if position > 0 {
                     let details = [Detail::text("state", state.name()), Detail::text("position", position)];
-                    return Err(Refusal::with_reason(
+                    return Err(Refusal::from_public_reason(
                         "NOT_ADMITTED",
                         format!("the user still waits, at position {position}"),
                         details,
@@ -81,7 +81,7 @@ impl LineStatus {
                 self.sale.check_open(now).map(|()| true)
             }
             (LineAction::Enter, _) => Err(not_admitted_error(state)),
-            (LineAction::Leave, Some(_)) => Ok(!state.is_over()),
+            (LineAction::Leave, Some(_)) => Ok(!state.is_ended_or_absent()),
             (LineAction::Leave, None) => Err(Refusal::not_found("place")),
             (LineAction::Expire, _) => Ok(place.is_some_and(|place| place.state() == PlaceState::Active)),
             (LineAction::Unspecified, _) => Ok(true),
@@ -97,7 +97,7 @@ impl LineStatus {
 
     /// Returns the status after the place has rejoined the line, if that is due and its trigger has not run yet. Such a
     /// place must never be shown as EXPIRED, because clients then stop polling.
-    pub fn after_due_rejoin(&self, now: Timestamp) -> Option<LineStatus> {
+    pub fn preview_rejoin_if_due(&self, now: Timestamp) -> Option<LineStatus> {
         let mut next = self.is_due_to_rejoin(now).then(|| self.clone())?;
         next.line.rejoin(next.place.as_mut()?, now);
         Some(next)
@@ -105,7 +105,7 @@ impl LineStatus {
 
     fn check_join(&self, now: Timestamp) -> Result<(), Refusal> {
         let Some(settings) = &self.sale.line else {
-            return Err(Refusal::with_reason(
+            return Err(Refusal::from_public_reason(
                 "WRONG_STATE",
                 "the sale has no waiting line: users can order without one",
                 [],
@@ -115,11 +115,11 @@ impl LineStatus {
             State::Closed => Err(self.sale.closed_error()),
             State::Scheduled if now.as_millis() < settings.opens_at => {
                 let opens = Detail::timestamp("opensAt", settings.opens_at.min(self.sale.opens_at));
-                Err(Refusal::with_reason("NOT_OPEN", "the line is not open yet", [opens]))
+                Err(Refusal::from_public_reason("NOT_OPEN", "the line is not open yet", [opens]))
             }
             _ if self.line.waiting_count() >= u64::from(settings.waiting_max) => {
                 let waiting = self.line.waiting_count();
-                Err(Refusal::with_reason(
+                Err(Refusal::from_public_reason(
                     "LINE_FULL",
                     format!("the line is full: {waiting} users wait"),
                     [Detail::text("waiting", waiting)],
@@ -148,7 +148,7 @@ impl LineStatus {
     }
 
     fn into_answer(self) -> Answer {
-        Answer { sale: Some(self.sale), line: Some(self.line), place: self.place, ..Answer::default() }
+        Answer { sale: Some(self.sale), line_counters: Some(self.line), place: self.place, ..Answer::default() }
     }
 }
 
@@ -158,27 +158,27 @@ fn line_settings(sale: &Sale) -> LineSettings {
 
 fn may_rejoin(sale: &Sale, place: &Place) -> bool {
     place.ends_at < sale.effective_closes_at()
-        && sale.line.as_ref().is_some_and(|settings| place.rejoins < settings.rejoin_max)
+        && sale.line.as_ref().is_some_and(|settings| place.rejoin_count < settings.rejoin_max)
 }
 
 /// Returns the rejection for a user whose place is not ACTIVE.
 pub fn not_admitted_error(state: PlaceState) -> Refusal {
     let text = match state {
         PlaceState::Unspecified => {
-            return Refusal::with_reason("NOT_ADMITTED", "the user has no place in the line: join it first", []);
+            return Refusal::from_public_reason("NOT_ADMITTED", "the user has no place in the line: join it first", []);
         }
         PlaceState::Waiting | PlaceState::Active => "the user is in the line and has not entered yet",
         PlaceState::Completed => "the user's place ended with an order: join the line again",
         PlaceState::Expired => "the user's place has expired: join the line again",
     };
-    Refusal::with_reason("NOT_ADMITTED", text, [Detail::text("state", state.name())])
+    Refusal::from_public_reason("NOT_ADMITTED", text, [Detail::text("state", state.name())])
 }
 
 pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOutcome<Answer>, DomainError> {
     check_user_id("user_id", &command.user)?;
     let status =
         line_status(cx, cx.namespace(), &command.sale, &command.user)?.ok_or_else(|| Refusal::not_found("sale"))?;
-    if !status.is_changed_by(command, cx.now())? {
+    if !status.would_be_changed_by(command, cx.now())? {
         return Ok(CommandOutcome::replayed(status.into_answer()));
     }
     let is_due_to_rejoin = status.is_due_to_rejoin(cx.now());
@@ -193,7 +193,7 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
             end_place(cx, &sale.id, &mut line, &mut place, PlaceState::Expired)?;
             place = join(cx, command, &mut line, &place)?;
             if injected_bugs::is_enabled(Bug::PriorityPushesBack) && place.priority && line.normal.new_offers > 0 {
-                line.normal.admitted_up_to -= 1;
+                line.normal.last_offered_or_skipped -= 1;
                 line.normal.new_offers -= 1;
             }
         }
@@ -226,7 +226,9 @@ fn join(
         ..Place::default()
     };
     let queue = line.queue_of(former_place);
-    if cx.has_feature_level_3() && former_place.priority == place.priority && former_place.number > queue.admitted_up_to
+    if cx.has_feature_level_3()
+        && former_place.priority == place.priority
+        && former_place.number > queue.last_offered_or_skipped
     {
         departures::remove(cx, &command.sale, queue, former_place)?;
         place.number = former_place.number;
@@ -238,12 +240,12 @@ fn join(
 
 fn enter(cx: &mut Context, sale: &Sale, line: &mut LineCounters, place: &mut Place) -> Result<(), DomainError> {
     let settings = line_settings(sale);
-    if !line.queue_of(place).take_offer(place.number) {
+    if !line.queue_of(place).try_consume_offer(place.number) {
         // The user's offer has expired. The user moves to the priority queue, to get one of the next offers.
         place.priority = true;
         line.enqueue(place);
         make_offers(cx, sale, line)?;
-        if !line.priority.take_offer(place.number) {
+        if !line.priority.try_consume_offer(place.number) {
             return Ok(());
         }
     }
@@ -262,12 +264,12 @@ fn schedule_place_end(cx: &mut Context, sale: &Sale, place: &mut Place) -> Resul
         created_generation: place.created_generation,
         priority: false,
     };
-    place.expiry_trigger_id = timer::schedule(
+    place.expiry_trigger_id = timer::schedule_command(
         cx,
         &subject::of_sale(&sale.id),
         Purpose::EndPlaceInLine,
         place.ends_at,
-        Kind::MoveInLine(end),
+        CommandKind::MoveInLine(end),
     )?;
     Ok(())
 }
@@ -308,10 +310,10 @@ fn end_place(
     } else {
         // Release the user's offer, if there is one. Below feature level 3, a number without an offer stays in its
         // queue, and the offer that it gets later expires unused.
-        line.queue_of(place).take_offer(place.number);
+        line.queue_of(place).try_consume_offer(place.number);
     }
     place.state = new_state.into();
-    triggers::cancel_and_clear(cx, &mut place.expiry_trigger_id)
+    triggers::cancel_and_clear_id(cx, &mut place.expiry_trigger_id)
 }
 
 fn save_place(cx: &mut Context, sale: &str, place: &Place) -> Result<(), DomainError> {
@@ -332,8 +334,8 @@ fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Res
     }
     if (line.open_offer_count() > 0 || is_unfinished) && line.offer_expiry_at == 0 {
         line.offer_expiry_at = cx.now().as_millis() + OFFER_EXPIRY_INTERVAL_MS;
-        let sweep = Kind::ExpireOffers(ExpireOffers { sale: sale.id.clone() });
-        timer::schedule(cx, &subject::of_sale(&sale.id), Purpose::ExpireOffers, line.offer_expiry_at, sweep)?;
+        let sweep = CommandKind::ExpireOffers(ExpireOffers { sale: sale.id.clone() });
+        timer::schedule_command(cx, &subject::of_sale(&sale.id), Purpose::ExpireOffers, line.offer_expiry_at, sweep)?;
     }
     cx.put(&keys::line_counters(cx.namespace(), &sale.id), line)
 }
@@ -421,7 +423,7 @@ pub(crate) fn leave_after_completed_order(cx: &mut Context, sale: &str, user: &s
         (_, PlaceState::Active) => PlaceState::Completed,
         // The payment took longer than the place lasted. The user needs no further turn.
         (PlaceState::Active, _) if may_rejoin(&sale, &place) => PlaceState::Expired,
-        (PlaceState::Waiting, _) if place.rejoins > 0 => PlaceState::Expired,
+        (PlaceState::Waiting, _) if place.rejoin_count > 0 => PlaceState::Expired,
         _ => return Ok(()),
     };
     end_place(cx, &sale.id, &mut line, &mut place, new_state)?;

@@ -7,11 +7,11 @@
 //! Unused offers expire in periodic *sweeps*. Four counters divide the numbers of a queue:
 //!
 //! ```text
-//! 1 ....... expired_up_to .......... old_offers_up_to .......... admitted_up_to ....... last_number
+//! 1 ....... expired_up_to .......... old_offers_up_to .......... last_offered_or_skipped ....... last_number
 //!   expired               old offers                  new offers                waiting
 //! ```
 //!
-//! A sweep raises `expired_up_to` to `old_offers_up_to`, and that to `admitted_up_to`.
+//! A sweep raises `expired_up_to` to `old_offers_up_to`, and that to `last_offered_or_skipped`.
 
 use scheduler::command::LocalTime;
 use scheduler::injected_bugs::{self, Bug};
@@ -98,11 +98,11 @@ pub struct Queue {
     pub last_number: u64,
     /// Numbers up to this one have had an offer, or were skipped.
     #[prost(uint64, tag = "2")]
-    pub admitted_up_to: u64,
-    /// `admitted_up_to` as of the last sweep.
+    pub last_offered_or_skipped: u64,
+    /// `last_offered_or_skipped` as of the last sweep.
     #[prost(uint64, tag = "3")]
     pub old_offers_up_to: u64,
-    /// `admitted_up_to` as of the sweep before. These offers have expired.
+    /// `last_offered_or_skipped` as of the sweep before. These offers have expired.
     #[prost(uint64, tag = "4")]
     pub expired_up_to: u64,
     /// Unused offers from before the last sweep.
@@ -111,34 +111,34 @@ pub struct Queue {
     /// Unused offers since then.
     #[prost(uint64, tag = "6")]
     pub new_offers: u64,
-    /// Numbers above `admitted_up_to` whose users have left. Counted from feature level 3 on.
+    /// Numbers above `last_offered_or_skipped` whose users have left. Counted from feature level 3 on.
     #[prost(uint64, tag = "7")]
-    pub leavers: u64,
+    pub leavers_to_skip: u64,
 }
 
 impl Queue {
     /// Returns the number of users whose turn has not come.
     pub fn waiting_count(&self) -> u64 {
-        self.last_number - self.admitted_up_to - self.leavers
+        self.last_number - self.last_offered_or_skipped - self.leavers_to_skip
     }
 
     /// Advances admission past the next number, whose user has left, without making an offer.
     pub(crate) fn skip_leaver(&mut self) {
-        self.admitted_up_to += 1;
-        self.leavers -= 1;
+        self.last_offered_or_skipped += 1;
+        self.leavers_to_skip -= 1;
     }
 
     /// Makes up to `room` offers, and returns how many.
     pub(crate) fn admit(&mut self, room: u64) -> u64 {
-        let count = room.min(self.last_number - self.admitted_up_to);
-        self.admitted_up_to += count;
+        let count = room.min(self.last_number - self.last_offered_or_skipped);
+        self.last_offered_or_skipped += count;
         self.new_offers += count;
         count
     }
 
     /// Uses up the offer to a number, and returns whether there was one.
-    pub(crate) fn take_offer(&mut self, number: u64) -> bool {
-        let has_offer = self.expired_up_to < number && number <= self.admitted_up_to;
+    pub(crate) fn try_consume_offer(&mut self, number: u64) -> bool {
+        let has_offer = self.expired_up_to < number && number <= self.last_offered_or_skipped;
         if has_offer {
             if number <= self.old_offers_up_to {
                 self.old_offers -= 1;
@@ -167,7 +167,11 @@ impl LineCounters {
     /// them returns.
     pub fn position(&self, place: &Place) -> u64 {
         let queue = if place.priority { &self.priority } else { &self.normal };
-        if place.state() == PlaceState::Waiting { place.number.saturating_sub(queue.admitted_up_to) } else { 0 }
+        if place.state() == PlaceState::Waiting {
+            place.number.saturating_sub(queue.last_offered_or_skipped)
+        } else {
+            0
+        }
     }
 
     /// Estimates the time to admit `users` users. It uses the rate of the last minute, but no less than the slowest
@@ -200,7 +204,7 @@ impl LineCounters {
             user,
             state,
             created_generation: place.created_generation,
-            rejoins: place.rejoins + 1,
+            rejoin_count: place.rejoin_count + 1,
             ..Place::default()
         };
         self.enqueue(place);
@@ -216,18 +220,18 @@ impl LineCounters {
     pub(crate) fn expire_old_offers(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             queue.expired_up_to = queue.old_offers_up_to;
-            queue.old_offers_up_to = queue.admitted_up_to;
+            queue.old_offers_up_to = queue.last_offered_or_skipped;
             queue.old_offers = std::mem::take(&mut queue.new_offers);
         }
     }
 
     /// Removes all waiting users and all offers.
-    pub(crate) fn clear(&mut self) {
+    pub(crate) fn clear_waiting_and_offers(&mut self) {
         for queue in [&mut self.priority, &mut self.normal] {
             let issued = queue.last_number;
             *queue = Queue {
                 last_number: issued,
-                admitted_up_to: issued,
+                last_offered_or_skipped: issued,
                 old_offers_up_to: issued,
                 expired_up_to: issued,
                 ..Queue::default()
@@ -289,7 +293,7 @@ impl PlaceState {
     }
 
     /// Returns whether the place has ended or does not exist.
-    pub fn is_over(self) -> bool {
+    pub fn is_ended_or_absent(self) -> bool {
         !self.can_become(PlaceState::Expired)
     }
 }
@@ -328,7 +332,7 @@ pub struct Place {
     pub extension_ms: u64,
     /// The number of times that it went to the end of the line.
     #[prost(uint32, tag = "11")]
-    pub rejoins: u32,
+    pub rejoin_count: u32,
 }
 
 impl Place {

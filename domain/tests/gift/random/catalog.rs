@@ -3,12 +3,12 @@
 
 use domain::gift::prepared::{self, PreparedGiftBusiness};
 use domain::gift::{
-    GiftPrivacyBusiness, GiftReturns, GiftSupportBusiness, IndexBackfill, Level4Cleanup, PrivacyAction, SupportAction,
-    TimeZoneMoves,
+    GiftPrivacyBusiness, GiftSupportBusiness, IndexBackfillBusiness, Level4CleanupBusiness, PrivacyAction,
+    SupportAction, TimeZoneMoveBusiness, UndoRedemptionBusiness,
 };
-use domain::recovery::{self, Recovery};
-use domain::users::{self, Users};
-use domain::{Business, BusinessCommand, Kind, audit, calendar, debounce, sale, series, wallet};
+use domain::recovery::{self, BackupRestoreBusiness};
+use domain::users::{self, UserBusiness};
+use domain::{Business, BusinessCommand, CommandKind, audit, calendar, debounce, sale, series, wallet};
 use prost::Message;
 
 use crate::world::*;
@@ -28,34 +28,34 @@ macro_rules! names {
 }
 
 names! {
-    fn name(Kind) {
-        Kind::PutProduct(_) => "PutProduct",
-        Kind::Reserve(_) => "Reserve",
-        Kind::SettlePayment(_) => "SettlePayment",
-        Kind::SettleRefund(_) => "SettleRefund",
-        Kind::Edit(_) => "Edit",
-        Kind::Cancel(_) => "Cancel",
-        Kind::BeginSend(_) => "BeginSend",
-        Kind::Sent(_) => "Sent",
-        Kind::SendLater(_) => "SendLater",
-        Kind::SendUnknown(_) => "SendUnknown",
-        Kind::ResolveSend(_) => "ResolveSend",
-        Kind::Accept(_) => "Accept",
-        Kind::Transfer(_) => "Transfer",
-        Kind::Redeem(_) => "Redeem",
-        Kind::Remind(_) => "Remind",
-        Kind::Expire(_) => "Expire",
-        Kind::ReportNotification(_) => "Told",
-        Kind::PutShop(_) => "PutShop",
-        Kind::AddTerminal(_) => "AddTerminal",
-        Kind::RevokeTerminal(_) => "RevokeTerminal",
-        Kind::CountTerminalAttempt(_) => "Count",
-        Kind::ForgetTerminalAttempt(_) => "Forget",
-        Kind::UnlockTerminal(_) => "Unlock",
-        Kind::ResolvePayment(_) => "ResolvePayment",
-        Kind::ResolveRefund(_) => "ResolveRefund",
-        Kind::RetryRefund(_) => "RetryRefund",
-        ; Kind::Business(own) => of_business(own).expect("a business of gifts")
+    fn name(CommandKind) {
+        CommandKind::PutProduct(_) => "PutProduct",
+        CommandKind::Reserve(_) => "Reserve",
+        CommandKind::SettlePayment(_) => "SettlePayment",
+        CommandKind::SettleRefund(_) => "SettleRefund",
+        CommandKind::Edit(_) => "Edit",
+        CommandKind::Cancel(_) => "Cancel",
+        CommandKind::BeginSend(_) => "BeginSend",
+        CommandKind::Sent(_) => "Sent",
+        CommandKind::SendLater(_) => "SendLater",
+        CommandKind::SendUnknown(_) => "SendUnknown",
+        CommandKind::ResolveSend(_) => "ResolveSend",
+        CommandKind::Accept(_) => "Accept",
+        CommandKind::Transfer(_) => "Transfer",
+        CommandKind::Redeem(_) => "Redeem",
+        CommandKind::Remind(_) => "Remind",
+        CommandKind::Expire(_) => "Expire",
+        CommandKind::ReportNotification(_) => "Told",
+        CommandKind::PutShop(_) => "PutShop",
+        CommandKind::AddTerminal(_) => "AddTerminal",
+        CommandKind::RevokeTerminal(_) => "RevokeTerminal",
+        CommandKind::CountTerminalAttempt(_) => "Count",
+        CommandKind::ForgetTerminalAttempt(_) => "Forget",
+        CommandKind::UnlockTerminal(_) => "Unlock",
+        CommandKind::ResolvePayment(_) => "ResolvePayment",
+        CommandKind::ResolveRefund(_) => "ResolveRefund",
+        CommandKind::RetryRefund(_) => "RetryRefund",
+        ; CommandKind::Business(own) => of_business(own).expect("a business of gifts")
     }
     fn of_support(SupportAction) {
         SupportAction::Resend(()) => "Resend",
@@ -67,15 +67,15 @@ names! {
         PrivacyAction::Delete(_) => "Delete",
         PrivacyAction::Erase(_) => "Erase",
     }
-    fn of_users(users::Kind) {
-        users::Kind::SignUp(_) => "SignUp",
-        users::Kind::LogIn(_) => "LogIn",
-        users::Kind::LogOut(_) => "LogOut",
-        users::Kind::SetPassword(_) => "SetPassword",
-        users::Kind::Block(_) => "Block",
-        users::Kind::Erase(()) => "EraseUser",
-        users::Kind::EraseGifts(_) => "EraseGifts",
-        users::Kind::FinishErasurePass(_) => "EndPass",
+    fn of_users(users::CommandKind) {
+        users::CommandKind::SignUp(_) => "SignUp",
+        users::CommandKind::LogIn(_) => "LogIn",
+        users::CommandKind::LogOut(_) => "LogOut",
+        users::CommandKind::SetPassword(_) => "SetPassword",
+        users::CommandKind::Block(_) => "Block",
+        users::CommandKind::Erase(()) => "EraseUser",
+        users::CommandKind::EraseFromSentGifts(_) => "EraseGifts",
+        users::CommandKind::FinishErasurePass(_) => "EndPass",
     }
     fn of_step(Step) {
         Step::Prepare => "Prepare",
@@ -109,14 +109,14 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
         B::Command::decode(own.command.clone()).expect("a command")
     }
     let step = match own.business {
-        GiftSupportBusiness::NUMBER => {
+        GiftSupportBusiness::ID_IN_LOG => {
             return Some(command::<GiftSupportBusiness>(own).kind.as_ref().map_or("", of_support));
         }
-        GiftPrivacyBusiness::NUMBER => {
+        GiftPrivacyBusiness::ID_IN_LOG => {
             return Some(command::<GiftPrivacyBusiness>(own).kind.as_ref().map_or("", of_privacy));
         }
-        Users::NUMBER => return Some(command::<Users>(own).kind.as_ref().map_or("", of_users)),
-        PreparedGiftBusiness::NUMBER => match command::<PreparedGiftBusiness>(own) {
+        UserBusiness::ID_IN_LOG => return Some(command::<UserBusiness>(own).kind.as_ref().map_or("", of_users)),
+        PreparedGiftBusiness::ID_IN_LOG => match command::<PreparedGiftBusiness>(own) {
             prepared::Command { gifts_to_prepare: prepare, turns_to_begin: _, gift_ids_to_settle: _ }
                 if !prepare.is_empty() =>
             {
@@ -125,7 +125,7 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
             prepared::Command { turns_to_begin: begin, .. } if !begin.is_empty() => Step::Begin,
             _ => Step::Settle,
         },
-        Recovery::NUMBER => {
+        BackupRestoreBusiness::ID_IN_LOG => {
             let recovery::Command {
                 backup_at: _,
                 gift_id: gift,
@@ -133,13 +133,13 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
                 pre_restore_secrets: _,
                 is_gift_key_lost: _,
                 lost_redemption: _,
-            } = command::<Recovery>(own);
+            } = command::<BackupRestoreBusiness>(own);
             if gift.is_empty() { Step::Backup } else { Step::MarkRestored }
         }
-        TimeZoneMoves::NUMBER => Step::Move,
-        IndexBackfill::NUMBER => Step::Backfill,
-        Level4Cleanup::NUMBER => Step::Cleanup,
-        GiftReturns::NUMBER => Step::Return,
+        TimeZoneMoveBusiness::ID_IN_LOG => Step::Move,
+        IndexBackfillBusiness::ID_IN_LOG => Step::Backfill,
+        Level4CleanupBusiness::ID_IN_LOG => Step::Cleanup,
+        UndoRedemptionBusiness::ID_IN_LOG => Step::Return,
         _ => return None,
     };
     Some(of_step(&step))
@@ -149,18 +149,18 @@ fn of_business(own: &BusinessCommand) -> Option<&'static str> {
 /// are numbers, so the compiler cannot check this.
 pub fn check_businesses() {
     let unrelated = [
-        sale::Sales::NUMBER,
-        wallet::Wallets::NUMBER,
-        audit::Audit::NUMBER,
-        debounce::Debounces::NUMBER,
-        series::SeriesBusiness::NUMBER,
-        calendar::Calendars::NUMBER,
-        domain::shifts::Shifts::NUMBER,
+        sale::SaleBusiness::ID_IN_LOG,
+        wallet::WalletBusiness::ID_IN_LOG,
+        audit::AuditBusiness::ID_IN_LOG,
+        debounce::DebounceBusiness::ID_IN_LOG,
+        series::SeriesBusiness::ID_IN_LOG,
+        calendar::CalendarBusiness::ID_IN_LOG,
+        domain::shifts::ShiftBusiness::ID_IN_LOG,
     ];
     for number in (1..100).filter(|number| !unrelated.contains(number)) {
         let own = BusinessCommand { business: number, ..BusinessCommand::default() };
         if of_business(&own).is_none() {
-            let halt = World::default().try_entry(vec![business(Kind::Business(own))]).err();
+            let halt = World::default().try_entry(vec![business(CommandKind::Business(own))]).err();
             let is_unknown = format!("{halt:?}").contains(&format!("business {number}, which this build does not"));
             assert!(is_unknown, "the model lacks business {number}");
         }

@@ -71,7 +71,8 @@ impl Run {
         }
         // Two notifications keep their addressee until they are sent: the only copy of a link, and its withdrawal.
         for view in self.world.live().iter().filter(|view| view.id.contains(".notify.")) {
-            let stored = read::get(&self.world.store, SHOP, &view.id).expect("read").and_then(|view| view.content);
+            let stored =
+                read::get_trigger(&self.world.store, SHOP, &view.id).expect("read").and_then(|view| view.content);
             let notice = notice_of(stored.expect("content").payload);
             let is_sent = gifts.iter().any(|gift| gift.id == notice.gift && gift.state() == State::Sent);
             let is_wanted = self.cases.get(&notice.gift).is_some_and(|case| !case.is_recipient_erased);

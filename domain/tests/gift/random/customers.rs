@@ -1,10 +1,12 @@
 //! The actions of senders, recipients and shops.
 
 use bytes::Bytes;
-use domain::gift::{Accept, Cancel, Edit, Gift, GiftReturns, Party, Redeem, Reserve, State, Transfer, UndoRedemption};
+use domain::gift::{
+    Accept, Cancel, Edit, Gift, Party, Redeem, Reserve, State, Transfer, UndoRedemption, UndoRedemptionBusiness,
+};
 use domain::product::PutProduct;
 use domain::shop::{AddTerminal, CountAttempt, ForgetAttempt, PutShop, RevokeTerminal, UnlockTerminal};
-use domain::{BusinessCommand, Kind};
+use domain::{BusinessCommand, CommandKind};
 use scheduler::command::LocalTime;
 use scheduler::upgrade::{LEVEL_0_4, LEVEL_0_5};
 
@@ -50,7 +52,7 @@ impl Run {
             send_at_local: Some(local),
             ..self.world.reserve(&id)
         };
-        if self.ask_with_retry(&id, Kind::Reserve(command)) {
+        if self.ask_with_retry(&id, CommandKind::Reserve(command)) {
             // The server derives the first link and code from the gift, so every turn brings the same ones.
             let holder = Holder { secrets: draw(u64::MAX - self.cases.len() as u64), ..Holder::default() };
             self.cases.insert(id, Case { sender, recipient, text, holder, ..Case::default() });
@@ -72,7 +74,7 @@ impl Run {
             secrets: Some(draw.clone()),
             ..Edit::default()
         };
-        if !self.ask_with_retry(&gift.id, Kind::Edit(command)) {
+        if !self.ask_with_retry(&gift.id, CommandKind::Edit(command)) {
             return;
         }
         let level = self.world.level;
@@ -93,7 +95,7 @@ impl Run {
         let (request, sender) = (self.request(), gift.sender().id.clone());
         let command =
             Cancel { gift_id: gift.id.clone(), request_id: request, expected_sender_id: sender, ..Cancel::default() };
-        let is_cancelled = self.ask_with_retry(&gift.id, Kind::Cancel(command));
+        let is_cancelled = self.ask_with_retry(&gift.id, CommandKind::Cancel(command));
         assert!(!is_cancelled || self.case(&gift.id).first.is_none(), "a gift that was sent is cancelled");
     }
 
@@ -115,7 +117,7 @@ impl Run {
             return;
         };
         let is_accepted =
-            self.ask_with_retry(&gift.id, Kind::Accept(Accept { link_hash: link, request_id: self.request() }));
+            self.ask_with_retry(&gift.id, CommandKind::Accept(Accept { link_hash: link, request_id: self.request() }));
         if gift.state() != State::Accepted {
             assert_eq!(is_accepted, is_usable);
             let has_level = self.world.level >= LEVEL_0_4;
@@ -131,7 +133,7 @@ impl Run {
         let (to, draw) = (self.recipient(), self.world.draw());
         let command =
             Transfer { link_hash: link, request_id: self.request(), to: Some(to.clone()), secrets: Some(draw.clone()) };
-        let is_transferred = self.ask_with_retry(&gift.id, Kind::Transfer(command));
+        let is_transferred = self.ask_with_retry(&gift.id, CommandKind::Transfer(command));
         assert_eq!(is_transferred, is_usable && !gift.transferred && !to.gift_channels().is_empty());
         if is_transferred {
             let level = self.world.level;
@@ -145,7 +147,7 @@ impl Run {
         let (code, expected) = (case.holder.secrets.code.clone().expect("a code").hash, is_usable && case.is_accepted);
         let command =
             Redeem { code_hash: code, request_id: self.request(), shop: "jongno".into(), ..Redeem::default() };
-        assert_eq!(self.ask_with_retry(&gift.id, Kind::Redeem(command.clone())), expected);
+        assert_eq!(self.ask_with_retry(&gift.id, CommandKind::Redeem(command.clone())), expected);
         self.case(&gift.id).is_used |= expected;
         self.case(&gift.id).redemptions.extend(expected.then_some(command));
     }
@@ -159,9 +161,9 @@ impl Run {
         let request = if is_in_effect && self.one_in(3) { Bytes::new() } else { chosen.request_id.clone() };
         let command =
             UndoRedemption { code_hash: chosen.code_hash.clone(), redemption_request_id: request, shop_key: None };
-        self.ask_with_retry(&gift.id, Kind::Business(BusinessCommand::wrap::<GiftReturns>(&command)));
+        self.ask_with_retry(&gift.id, CommandKind::Business(BusinessCommand::wrap::<UndoRedemptionBusiness>(&command)));
         assert_eq!(self.world.state(&gift.id), if is_in_effect { State::Accepted } else { gift.state() });
-        assert!(self.ask(&gift.id, Kind::Redeem(chosen)).is_err(), "a returned redemption counts as a success");
+        assert!(self.ask(&gift.id, CommandKind::Redeem(chosen)).is_err(), "a returned redemption counts as a success");
         if is_in_effect {
             self.reached.insert("a returned gift");
             let case = self.case(&gift.id);
@@ -179,11 +181,11 @@ impl Run {
         let (shop, terminal) = (String::from("jongno"), String::from("till-1"));
         let (secret, request, before) = (Bytes::from_static(&[7; 16]), self.request(), self.gifts());
         let named = PutShop { id: shop.clone(), name: format!("{} Jongno", self.below(2)), expected_version: 0 };
-        self.ask("", Kind::PutShop(named)).expect("a shop");
+        self.ask("", CommandKind::PutShop(named)).expect("a shop");
         let command = match self.below(10) {
-            0 => Kind::PutProduct(PutProduct { product: Some(coffee()), ..PutProduct::default() }),
-            1..=3 => Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash: secret, request_id: request }),
-            4 => Kind::RevokeTerminal(RevokeTerminal { shop, terminal }),
+            0 => CommandKind::PutProduct(PutProduct { product: Some(coffee()), ..PutProduct::default() }),
+            1..=3 => CommandKind::AddTerminal(AddTerminal { shop, terminal, secret_hash: secret, request_id: request }),
+            4 => CommandKind::RevokeTerminal(RevokeTerminal { shop, terminal }),
             _ => {
                 let code = request.clone();
                 let count = CountAttempt {
@@ -193,15 +195,17 @@ impl Run {
                     code_hash: code,
                     request_id: request,
                 };
-                let verdict =
-                    self.ask("", Kind::CountTerminalAttempt(count)).ok().and_then(|reply| reply.terminal_decision);
+                let verdict = self
+                    .ask("", CommandKind::CountTerminalAttempt(count))
+                    .ok()
+                    .and_then(|reply| reply.terminal_decision);
                 match verdict.filter(|_| self.one_in(2)) {
-                    Some(verdict) => Kind::ForgetTerminalAttempt(ForgetAttempt {
+                    Some(verdict) => CommandKind::ForgetTerminalAttempt(ForgetAttempt {
                         shop,
                         terminal,
                         attempt_number: verdict.attempt_number,
                     }),
-                    None => Kind::UnlockTerminal(UnlockTerminal { shop, terminal }),
+                    None => CommandKind::UnlockTerminal(UnlockTerminal { shop, terminal }),
                 }
             }
         };

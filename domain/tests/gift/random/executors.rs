@@ -7,9 +7,9 @@ use domain::gift::{
 use domain::notification::{Channel, NotificationKind, NotificationReport};
 use domain::payment::{Outcome, RefundOutcome, RefundWork};
 use domain::triggers::{self, Purpose};
-use domain::{Command, Kind};
+use domain::{Command, CommandKind};
 use prost::Message as _;
-use scheduler::command::{Fail, Kind as Asked, Retry};
+use scheduler::command::{CommandKind as Asked, Fail, Retry};
 use scheduler::upgrade::LEVEL_0_4;
 
 use super::model::{Message, error_about};
@@ -137,27 +137,27 @@ impl Run {
         }
         let draw = Some(self.case(id).holder.secrets.clone());
         let command = BeginSend { secrets: draw, rejected, turn, ..self.world.begin_send(id, round) };
-        self.ask(id, Kind::BeginSend(command)).expect("a turn").turn.expect("a turn")
+        self.ask(id, CommandKind::BeginSend(command)).expect("a turn").turn.expect("a turn")
     }
 
     pub fn send(&mut self, work: &Work, id: &str) {
         let (gift, round) = (id.to_owned(), work.round());
         let mut turn = self.turn(id, round, Vec::new(), 0);
         let sent = |Message { id: provider_id, channel, .. }| {
-            Kind::Sent(ReportSent { gift: id.into(), round, channel: channel.into(), provider_id })
+            CommandKind::Sent(ReportSent { gift: id.into(), round, channel: channel.into(), provider_id })
         };
         let result = loop {
             let stored = self.world.gift(id);
             let error = error_about(stored.recipient());
             // An executor searches at the provider only if the turn tells it to.
-            let found = self.case(id).first.clone().filter(|_| turn.resumed || stored.restored_at != 0);
+            let found = self.case(id).first.clone().filter(|_| turn.resumed || stored.restored_while_due_at != 0);
             if turn.over {
                 return self.complete(work, None);
             } else if let Some(message) = found {
                 break sent(message);
             } else if turn.later || self.goes_wrong(8) {
                 let outage = self.one_in(2);
-                break Kind::SendLater(SendLater { gift, round, error, outage, after_ms: 0, turn: turn.number });
+                break CommandKind::SendLater(SendLater { gift, round, error, outage, after_ms: 0, turn: turn.number });
             } else if turn.channel() == Channel::Unspecified {
                 break crate::world::sent(id, round, turn.channel);
             } else if self.goes_wrong(6) {
@@ -181,7 +181,7 @@ impl Run {
             if self.one_in(2) {
                 return self.give_up(work, id);
             }
-            break Kind::SendUnknown(SendUnknown { gift, round, error, turn: turn.number });
+            break CommandKind::SendUnknown(SendUnknown { gift, round, error, turn: turn.number });
         };
         self.complete(work, Some(result));
     }
@@ -223,7 +223,7 @@ impl Run {
     }
 
     /// Records a provider's report in the model, and returns its command. `is_check` is true for a delivery check.
-    fn report(&mut self, id: &str, found: SendCheckResult, provider_id: String, is_check: bool) -> Kind {
+    fn report(&mut self, id: &str, found: SendCheckResult, provider_id: String, is_check: bool) -> CommandKind {
         let can_prove = is_check && self.world.level >= LEVEL_0_4 && self.world.state(id).is_held_by_recipient();
         let holder = &mut self.case(id).holder;
         let message = holder.messages.iter_mut().find(|message| message.id == provider_id);
@@ -233,7 +233,7 @@ impl Run {
             holder.repeats += usize::from(found == SendCheckResult::NotSent);
             holder.is_proven |= found == SendCheckResult::Sent && can_prove;
         }
-        Kind::ResolveSend(ResolveSend {
+        CommandKind::ResolveSend(ResolveSend {
             gift: id.into(),
             check_result: found.into(),
             provider_id,
@@ -265,6 +265,6 @@ impl Run {
             provider_id,
             is_obsolete: false,
         };
-        self.complete(work, Some(Kind::ReportNotification(told)));
+        self.complete(work, Some(CommandKind::ReportNotification(told)));
     }
 }

@@ -4,13 +4,14 @@
 use bytes::Bytes;
 use domain::gift::prepared::{self, Prepare};
 use domain::gift::{
-    Accept, BeginSend, Cancel, Edit, Expire, GiftSecrets, Party, PhoneCorrection, Redeem, Remind, ReportSent, Reserve,
-    ResolveSend, Secret, SendAttempt, SendLater, SendUnknown, SupportAction, SupportCommand, Transfer,
+    Accept, BeginSend, Cancel, Edit, Expire, GiftSecrets, HashedAndEncryptedSecret, Party, PhoneCorrection, Redeem,
+    Remind, ReportSent, Reserve, ResolveSend, SendAttempt, SendLater, SendUnknown, SupportAction, SupportCommand,
+    Transfer,
 };
 use domain::notification::NotificationReport;
 use domain::payment::{ResolvePayment, ResolveRefund, RetryRefund, SettlePayment, SettleRefund};
-use domain::recovery::{self, Recovery};
-use domain::{BusinessCommand, Kind};
+use domain::recovery::{self, BackupRestoreBusiness};
+use domain::{BusinessCommand, CommandKind};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 
 use super::run::Run;
@@ -22,7 +23,7 @@ impl Run {
         for _ in 0..40 {
             // The commands of one entry see each other's writes.
             let count = if self.one_in(4) { 3 } else { 1 };
-            let commands: Vec<Kind> = (0..count).map(|_| self.stray(&mut world, count == 1)).collect();
+            let commands: Vec<CommandKind> = (0..count).map(|_| self.stray(&mut world, count == 1)).collect();
             self.note(format!("noise: {:.300}", format!("{commands:?}")));
             for answer in world.entry(commands.into_iter().map(business).collect()) {
                 assert!(matches!(answer, Answer::Business(_) | Answer::Refused(Refused::Business(_))), "{answer:?}");
@@ -31,7 +32,7 @@ impl Run {
     }
 
     /// Returns a command about one of the gifts, in which each field is plausible or extreme.
-    fn stray(&mut self, world: &mut World, is_alone: bool) -> Kind {
+    fn stray(&mut self, world: &mut World, is_alone: bool) -> CommandKind {
         let found = self.pick_gift(|gift| !gift.has_ended()).unwrap_or_default();
         let text = self.pick(&["", "provider", "+821000000000", "안녕\u{0}👨‍👩‍👧"]).expect("a text").to_owned();
         let long = text.repeat(self.below(99) as usize);
@@ -39,7 +40,7 @@ impl Run {
         let short = self.pick(&[0, 1, 1, 2, u32::MAX]).expect("a number");
         let choice = self.below(7) as i32 - 1;
         let bytes = Bytes::from(vec![7; self.pick(&[0, 0, 3, 16, 70]).expect("a length")]);
-        let secret = Some(Secret { hash: bytes.clone(), ciphertext: bytes.clone() });
+        let secret = Some(HashedAndEncryptedSecret { hash: bytes.clone(), ciphertext: bytes.clone() });
         let (fresh, taken) = (world.draw(), found.secrets.unwrap_or_default());
         let draw =
             self.pick(&[fresh.clone(), fresh, taken.clone(), GiftSecrets { link: secret.clone(), code: secret }]);
@@ -55,18 +56,18 @@ impl Run {
             })
         };
         match self.below(25) {
-            0 => Kind::Reserve(Reserve { recipient: party, send_at: number, ..world.reserve(&text) }),
+            0 => CommandKind::Reserve(Reserve { recipient: party, send_at: number, ..world.reserve(&text) }),
             1 => {
                 let (payment, method, error) = (gift, long.clone(), long);
                 let (captured_won, refundable_until) = (number, u64::from(short));
                 let settle =
                     SettlePayment { payment, captured_won, method, error, refundable_until, ..Default::default() };
-                Kind::SettlePayment(SettlePayment { outcome: choice, ..settle })
+                CommandKind::SettlePayment(SettlePayment { outcome: choice, ..settle })
             }
-            2 => Kind::SettleRefund(SettleRefund { payment: gift, outcome: choice, error: long, part: short }),
+            2 => CommandKind::SettleRefund(SettleRefund { payment: gift, outcome: choice, error: long, part: short }),
             3 => {
                 let message = flag.then_some(long);
-                Kind::Edit(Edit {
+                CommandKind::Edit(Edit {
                     gift_id: gift,
                     request_id: request,
                     recipient: party,
@@ -76,7 +77,7 @@ impl Run {
                     ..Edit::default()
                 })
             }
-            4 => Kind::Cancel(Cancel {
+            4 => CommandKind::Cancel(Cancel {
                 gift_id: gift,
                 request_id: request,
                 expected_version: number,
@@ -101,36 +102,36 @@ impl Run {
                     without_provider,
                     ..Default::default()
                 };
-                Kind::BeginSend(BeginSend { expires_at: number, remind_at, turn: short, nonce: number, ..begin })
+                CommandKind::BeginSend(BeginSend { expires_at: number, remind_at, turn: short, nonce: number, ..begin })
             }
-            7 => Kind::Sent(ReportSent { gift, round: short, channel: choice, provider_id: long }),
+            7 => CommandKind::Sent(ReportSent { gift, round: short, channel: choice, provider_id: long }),
             8 => {
                 let (outage, after_ms) = (flag, number);
-                Kind::SendLater(SendLater { gift, round: short, error: long, outage, after_ms, turn: short })
+                CommandKind::SendLater(SendLater { gift, round: short, error: long, outage, after_ms, turn: short })
             }
-            9 => Kind::SendUnknown(SendUnknown { gift, round: short, error: long, turn: short }),
-            10 => Kind::ResolveSend(ResolveSend {
+            9 => CommandKind::SendUnknown(SendUnknown { gift, round: short, error: long, turn: short }),
+            10 => CommandKind::ResolveSend(ResolveSend {
                 gift,
                 check_result: choice,
                 provider_id: long,
                 reported_by: text,
                 ..Default::default()
             }),
-            11 => Kind::Accept(Accept { link_hash: link, request_id: request }),
-            12 => Kind::Transfer(Transfer { link_hash: link, request_id: request, to: party, secrets: draw }),
-            13 => Kind::Redeem(Redeem {
+            11 => CommandKind::Accept(Accept { link_hash: link, request_id: request }),
+            12 => CommandKind::Transfer(Transfer { link_hash: link, request_id: request, to: party, secrets: draw }),
+            13 => CommandKind::Redeem(Redeem {
                 code_hash: code,
                 request_id: request,
                 shop: long,
                 terminal: text,
                 shop_key: None,
             }),
-            14 => Kind::Remind(Remind { gift_id: gift, reminder_index: short }),
-            15 => Kind::Expire(Expire { gift_id: gift }),
+            14 => CommandKind::Remind(Remind { gift_id: gift, reminder_index: short }),
+            15 => CommandKind::Expire(Expire { gift_id: gift }),
             16 => {
                 let number = self.pick(&world.notifications(&gift)).map_or(number, |one| one.trigger_number);
                 let provider_id = if flag { String::new() } else { long };
-                Kind::ReportNotification(NotificationReport {
+                CommandKind::ReportNotification(NotificationReport {
                     gift,
                     trigger_number: number,
                     channel: choice,
@@ -138,19 +139,24 @@ impl Run {
                     is_obsolete: flag,
                 })
             }
-            17 => Kind::ResolvePayment(ResolvePayment {
+            17 => CommandKind::ResolvePayment(ResolvePayment {
                 request_id: request,
                 operator: long,
                 ..resolve(&gift, flag, number)
             }),
-            18 => Kind::ResolveRefund(ResolveRefund { payment: gift, note: long, operator: text, request_id: request }),
-            19 => Kind::RetryRefund(RetryRefund { payment: gift, operator: long, request_id: request }),
+            18 => CommandKind::ResolveRefund(ResolveRefund {
+                payment: gift,
+                note: long,
+                operator: text,
+                request_id: request,
+            }),
+            19 => CommandKind::RetryRefund(RetryRefund { payment: gift, operator: long, request_id: request }),
             20 => support(gift, request, SupportAction::Resend(())),
             21 => support(gift, request, SupportAction::Refund(())),
             22 => support(
                 gift,
                 request,
-                SupportAction::CorrectPhone(PhoneCorrection { phone: text, secrets: draw, checksum: short }),
+                SupportAction::CorrectPhone(PhoneCorrection { phone: text, secrets: draw, phone_checksum: short }),
             ),
             23 => {
                 // A lost use makes up for several transitions, but has one event. The check of events would expect
@@ -163,7 +169,7 @@ impl Run {
                     lost_redemption: lost_use,
                     ..Default::default()
                 };
-                Kind::Business(BusinessCommand::wrap::<Recovery>(&command))
+                CommandKind::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command))
             }
             _ => {
                 let prepare = vec![Prepare { gift_id: gift.clone(), secrets: draw }];

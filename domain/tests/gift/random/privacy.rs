@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use domain::gift::{
-    self, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, IndexBackfill, Level4Cleanup, Party, PersonIdentifier,
-    PrivacyAction, PrivacyCommand,
+    self, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, IndexBackfillBusiness, Level4CleanupBusiness, Party,
+    PersonIdentifier, PrivacyAction, PrivacyCommand,
 };
-use domain::users::{self, Block, LogIn, PasswordHash, Session, SignUp, Users};
+use domain::users::{self, Block, LogIn, PasswordHash, Session, SignUp, UserBusiness};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::FEATURE_LEVEL;
 
@@ -24,8 +24,8 @@ impl Run {
     /// Puts the highest feature level into force, and brings the older rows up to date.
     pub fn upgrade(&mut self) {
         self.world.level = FEATURE_LEVEL;
-        while !self.own::<IndexBackfill>("", &()) {}
-        while !self.own::<Level4Cleanup>("", &()) {}
+        while !self.own::<IndexBackfillBusiness>("", &()) {}
+        while !self.own::<Level4CleanupBusiness>("", &()) {}
     }
 
     /// Erases the sender or the recipient of a gift, by one of the ways to name them.
@@ -51,7 +51,7 @@ impl Run {
     fn search_and_erase(&mut self, name: &str, person: &PersonIdentifier) {
         let mut position = Some(String::new());
         while let Some(after) = position {
-            let (gifts, next) = person.find_gifts(&self.world.store, SHOP, &after).expect("read");
+            let (gifts, next) = person.find_page_of_gifts(&self.world.store, SHOP, &after).expect("read");
             for recipient in [true, false] {
                 let erase = person.erase_command(&self.world.store, SHOP, &gifts, recipient).expect("read");
                 self.privacy(&format!("{name}: {erase:?}"), PrivacyAction::Erase(erase));
@@ -68,37 +68,40 @@ impl Run {
             let Some(gift) = self.pick_gift(|_| true) else { return };
             let (user, [login, reason]) = (gift.sender().id.clone(), [(); 2].map(|()| self.people.text()));
             let sign_up = SignUp { login_hash: Bytes::from(login.clone()), password: None, session };
-            self.user(&user, users::Kind::SignUp(sign_up));
+            self.user(&user, users::CommandKind::SignUp(sign_up));
             self.people.accounts.insert(user, [login, reason]);
             return;
         };
         let is_blocked = users::get(&self.world.store, SHOP, &user).expect("read").expect("a user").blocked;
         let kind = match self.below(6) {
-            0 if !is_blocked => users::Kind::LogIn(LogIn { session, verified_password: None }),
-            1 => users::Kind::LogOut(session.token_hash),
-            2 => users::Kind::SetPassword(PasswordHash { hash: session.token_hash, ..PasswordHash::default() }),
-            0 | 3 => users::Kind::Block(Block { blocked: !is_blocked, reason: self.people.accounts[&user][1].clone() }),
+            0 if !is_blocked => users::CommandKind::LogIn(LogIn { session, verified_password: None }),
+            1 => users::CommandKind::LogOut(session.token_hash),
+            2 => users::CommandKind::SetPassword(PasswordHash { hash: session.token_hash, ..PasswordHash::default() }),
+            0 | 3 => users::CommandKind::Block(Block {
+                blocked: !is_blocked,
+                reason: self.people.accounts[&user][1].clone(),
+            }),
             _ => return self.erase_user(&user),
         };
         self.user(&user, kind);
     }
 
-    fn user(&mut self, user: &str, kind: users::Kind) -> users::Answer {
-        self.own::<Users>(user, &users::Command { user: user.into(), kind: Some(kind) })
+    fn user(&mut self, user: &str, kind: users::CommandKind) -> users::Answer {
+        self.own::<UserBusiness>(user, &users::Command { user: user.into(), kind: Some(kind) })
     }
 
     /// Erases a user, and runs every pass over the gifts that is due.
     fn erase_user(&mut self, user: &str) {
-        self.user(user, users::Kind::Erase(()));
+        self.user(user, users::CommandKind::Erase(()));
         self.people.accounts.remove(user);
         let now = Timestamp::from_millis(self.world.now);
         while let Some(pass) = users::oldest_due_erasure(&self.world.store, now).expect("read") {
-            let mut next = self.user(&pass.user, users::Kind::EraseGifts(0)).erase_gifts_cursor;
+            let mut next = self.user(&pass.user, users::CommandKind::EraseFromSentGifts(0)).erase_gifts_cursor;
             while next != 0 {
-                next = self.user(&pass.user, users::Kind::EraseGifts(next)).erase_gifts_cursor;
+                next = self.user(&pass.user, users::CommandKind::EraseFromSentGifts(next)).erase_gifts_cursor;
             }
             self.search_and_erase(&pass.user, &PersonIdentifier::RecipientId(pass.user.clone()));
-            self.user(&pass.user, users::Kind::FinishErasurePass(pass.due));
+            self.user(&pass.user, users::CommandKind::FinishErasurePass(pass.due));
             for case in self.cases.values_mut() {
                 case.is_sender_erased |= case.sender.id == pass.user;
                 case.is_recipient_erased |= case.recipient.id == pass.user;

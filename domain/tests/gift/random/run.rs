@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use domain::gift::{self, Gift};
 use domain::ledger::Report;
-use domain::{Business, BusinessCommand, Kind, Refusal, Reply};
+use domain::{Business, BusinessCommand, CommandKind, Refusal, Reply};
 use scheduler::memory::MemoryStore;
 use scheduler::reply::Reply as Answer;
 
@@ -89,7 +89,7 @@ impl Run {
     }
 
     /// Applies a command. If it is rejected, it must change nothing and give a reason.
-    pub fn ask(&mut self, about: &str, kind: Kind) -> Result<Reply, Refusal> {
+    pub fn ask(&mut self, about: &str, kind: CommandKind) -> Result<Reply, Refusal> {
         let (name, before) = (catalog::name(&kind), self.rows());
         self.note(format!("{name} {about}"));
         let result = self.world.ask(kind);
@@ -107,7 +107,7 @@ impl Run {
     }
 
     /// Applies a command with a request id, and sometimes retries it. Returns whether it succeeded.
-    pub fn ask_with_retry(&mut self, about: &str, kind: Kind) -> bool {
+    pub fn ask_with_retry(&mut self, about: &str, kind: CommandKind) -> bool {
         let is_applied = self.ask(about, kind.clone()).is_ok();
         if is_applied && self.one_in(4) {
             let before = self.rows();
@@ -119,7 +119,7 @@ impl Run {
 
     /// Applies a command of a business that must succeed.
     pub fn own<B: Business>(&mut self, about: &str, command: &B::Command) -> B::Answer {
-        self.ask(about, Kind::Business(BusinessCommand::wrap::<B>(command)))
+        self.ask(about, CommandKind::Business(BusinessCommand::wrap::<B>(command)))
             .expect("applied")
             .decode_business_answer::<B>()
             .expect("an answer")
@@ -127,11 +127,11 @@ impl Run {
     }
 
     /// Completes a trigger with a result.
-    pub fn complete(&mut self, work: &Work, result: Option<Kind>) {
+    pub fn complete(&mut self, work: &Work, result: Option<CommandKind>) {
         self.note(format!("{} reports {result:?}", work.id));
         self.reached.extend(result.as_ref().map(catalog::name));
         let answer = self.world.done(work, result);
-        assert!(matches!(answer, Answer::Decided(_)), "{answer:?}");
+        assert!(matches!(answer, Answer::OutcomeDecided(_)), "{answer:?}");
     }
 
     pub fn next_due(&self) -> Option<u64> {

@@ -3,14 +3,14 @@
 use domain::gift::prepared::{self, Prepare, PreparedGiftBusiness};
 use domain::gift::{
     Gift, Party, PhoneCorrection, ResolveSend, SendCheckResult, State, SupportAction, SupportCommand, TimeZoneMove,
-    TimeZoneMoves,
+    TimeZoneMoveBusiness,
 };
 use domain::notification::NotificationKind;
 use domain::payment::{RefundState, ResolvePayment, ResolveRefund, RetryRefund};
-use domain::recovery::{self, Recovery};
+use domain::recovery::{self, BackupRestoreBusiness};
 use domain::triggers::{self, Purpose};
-use domain::{BusinessCommand, Kind};
-use scheduler::command::{Kind as Asked, Requeue};
+use domain::{BusinessCommand, CommandKind};
+use scheduler::command::{CommandKind as Asked, Requeue};
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
 
@@ -35,7 +35,7 @@ impl Run {
             self.pick_gift(|gift| matches!(gift.state(), State::Reserved | State::Sent) || gift.is_link_undelivered);
         let Some(gift) = gift.filter(|_| self.world.level >= LEVEL_0_4) else { return };
         let (phone, draw) = (self.people.add(1).phone, self.world.draw());
-        let correction = PhoneCorrection { phone: phone.clone(), secrets: Some(draw.clone()), checksum: 0 };
+        let correction = PhoneCorrection { phone: phone.clone(), secrets: Some(draw.clone()), phone_checksum: 0 };
         if !self.support(&gift, SupportAction::CorrectPhone(correction)) {
             return;
         }
@@ -48,7 +48,7 @@ impl Run {
         let to = Party { id, name, phone, ..Party::default() };
         if gift.state().is_held_by_recipient() {
             case.hand_over(to, draw, LEVEL_0_4);
-        } else if gift.restored_at != 0 {
+        } else if gift.restored_while_due_at != 0 {
             // The gift is sent anew, with another link than the lost cluster may have sent.
             case.hand_over(to, draw, LEVEL_0_4);
             case.first = None;
@@ -87,14 +87,16 @@ impl Run {
     /// Requeues dead letters, and resolves the gifts on the review list by the providers' records.
     pub fn review(&mut self) {
         for work in std::mem::take(&mut self.dead) {
-            let is_wanted = triggers::check_drop(&work.id).is_err() || self.one_in(3);
+            let is_wanted = triggers::check_dead_letter_drop(&work.id).is_err() || self.one_in(3);
             // A send trigger may be requeued only for a gift that a restore left in doubt.
             let is_in_doubt = |gift: &Gift| {
                 gift.send_trigger_id == work.id
                     && gift.needs_review
                     && matches!(gift.state(), State::Reserved | State::Sending)
             };
-            if is_wanted && triggers::check_requeue(&work.id).is_ok() || self.gifts().iter().any(is_in_doubt) {
+            if is_wanted && triggers::check_dead_letter_requeue(&work.id).is_ok()
+                || self.gifts().iter().any(is_in_doubt)
+            {
                 self.note(format!("{} is requeued", work.id));
                 let requeue = Requeue { namespace: SHOP.into(), id: work.id, ..Requeue::default() };
                 self.world.entry(vec![Asked::Requeue(requeue)]);
@@ -113,25 +115,23 @@ impl Run {
                     reported_by: "lee".into(),
                     ..Default::default()
                 };
-                self.ask(&id, Kind::ResolveSend(command)).expect("resolved");
+                self.ask(&id, CommandKind::ResolveSend(command)).expect("resolved");
             } else if state == State::PendingPayment as i32 {
                 let won = *self.case(&id).captured_won.get_or_insert(0);
                 let command = ResolvePayment { request_id: request, ..resolve(&id, won > 0, won) };
-                assert!(self.ask_with_retry(&id, Kind::ResolvePayment(command)));
+                assert!(self.ask_with_retry(&id, CommandKind::ResolvePayment(command)));
                 self.case(&id).is_capture_reported = true;
             } else if self.world.payment(&id).refund() != RefundState::Failed {
                 continue;
             } else if self.case(&id).refunded_won > 0 || self.one_in(2) {
-                assert!(
-                    self.ask_with_retry(
-                        &id,
-                        Kind::RetryRefund(RetryRefund { request_id: request, ..retry_refund(&id) })
-                    )
-                );
+                assert!(self.ask_with_retry(
+                    &id,
+                    CommandKind::RetryRefund(RetryRefund { request_id: request, ..retry_refund(&id) })
+                ));
             } else {
                 let note = format!("transferred to {}", self.world.gift(&id).sender().name);
                 let command = ResolveRefund { request_id: request, note, ..resolve_refund(&id) };
-                assert!(self.ask_with_retry(&id, Kind::ResolveRefund(command)));
+                assert!(self.ask_with_retry(&id, CommandKind::ResolveRefund(command)));
                 let case = self.case(&id);
                 (case.refunded_won, case.is_refund_reported) = (case.captured_won.expect("captured"), true);
             }
@@ -163,13 +163,13 @@ impl Run {
             new_send_at: gift.send_at + HOUR,
             send_at_local: gift.send_at_local,
         };
-        self.own::<TimeZoneMoves>(&gift.id, &command);
+        self.own::<TimeZoneMoveBusiness>(&gift.id, &command);
     }
 
     /// Makes a backup, sends the gifts that become due, and then loses the cluster and restores the backup.
     pub fn restore(&mut self) {
         let backup = recovery::Command { backup_at: self.world.now, ..Default::default() };
-        self.own::<Recovery>("", &backup);
+        self.own::<BackupRestoreBusiness>("", &backup);
         let mut restored = self.world.fork();
         let waiting = self.gifts().into_iter().filter(|gift| gift.state() == State::Reserved);
         self.world.pass_to(waiting.map(|gift| gift.send_at).min().unwrap_or(0).max(self.world.now));
@@ -192,7 +192,8 @@ impl Run {
             recovery::due_unsent_gifts(&self.world.store, Timestamp::from_millis(restored_at)).expect("read")
         {
             let command = recovery::Command { gift_id: gift.clone(), restored_at, ..Default::default() };
-            self.ask(&gift, Kind::Business(BusinessCommand::wrap::<Recovery>(&command))).expect("marked");
+            self.ask(&gift, CommandKind::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command)))
+                .expect("marked");
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use prost::Message;
 use scheduler::command::LocalTime;
-use scheduler::reply::{Outcome, Receipt, Refusal, Reply};
+use scheduler::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use sha2::{Digest, Sha256};
 
 /// Returns `KIND:HASH`.
@@ -19,7 +19,7 @@ fn describe(reply: &Reply) -> (&'static str, String) {
         Reply::Scheduled { receipt, replayed, local_time: local } => {
             ("scheduled", scheduled(receipt, *replayed, local.as_ref()))
         }
-        Reply::Existed { receipt, replayed, local_time: local } => {
+        Reply::KeptOrReplaced { receipt, replayed, local_time: local } => {
             ("existed", scheduled(receipt, *replayed, local.as_ref()))
         }
         Reply::Transacted { replies, replayed } => {
@@ -27,14 +27,16 @@ fn describe(reply: &Reply) -> (&'static str, String) {
         }
         Reply::Moved(found) => ("moved", receipt(found)),
         Reply::Ended(found) => ("ended", receipt(found)),
-        Reply::Decided(found) => ("decided", receipt(found)),
+        Reply::OutcomeDecided(found) => ("decided", receipt(found)),
         Reply::AlreadyDecided(found) => ("already-decided", receipt(found)),
         Reply::Superseded => ("superseded", String::new()),
         Reply::RunDecided { rejected } => {
             let rejected = rejected.iter().map(|at| format!("{} {}", at.due.as_millis(), at.generation.number()));
             ("run", rejected.collect::<Vec<_>>().join(" "))
         }
-        Reply::Closed(counts) => ("closed", counts.as_ref().map(|it| hex(&it.encode_to_vec())).unwrap_or_default()),
+        Reply::ChildrenClosed(counts) => {
+            ("closed", counts.as_ref().map(|it| hex(&it.encode_to_vec())).unwrap_or_default())
+        }
         Reply::Done => ("done", String::new()),
         Reply::Business(bytes) => ("business", hex(bytes)),
         Reply::Refused(refusal) => ("rejected", rejection(refusal)),
@@ -49,13 +51,13 @@ fn scheduled(found: &Receipt, replayed: bool, local: Option<&LocalTime>) -> Stri
 fn receipt(receipt: &Receipt) -> String {
     let Receipt { log_index, generation, due, fired, outcome, decided_at: decided, executor, attempt, token } = receipt;
     let outcome = match outcome {
-        Outcome::Scheduled => "scheduled",
-        Outcome::Fired => "fired",
-        Outcome::Completed => "completed",
-        Outcome::Cancelled => "cancelled",
-        Outcome::DeadLettered => "dead-lettered",
-        Outcome::Retrying => "retrying",
-        Outcome::Aborted => "aborted",
+        TriggerStatus::Scheduled => "scheduled",
+        TriggerStatus::Fired => "fired",
+        TriggerStatus::Completed => "completed",
+        TriggerStatus::Cancelled => "cancelled",
+        TriggerStatus::DeadLettered => "dead-lettered",
+        TriggerStatus::Retrying => "retrying",
+        TriggerStatus::Aborted => "aborted",
     };
     let (generation, due, decided) = (generation.number(), due.as_millis(), decided.as_millis());
     let fired = fired.map(|fired| format!("{}/{}", fired.time.as_millis(), fired.index)).unwrap_or_default();

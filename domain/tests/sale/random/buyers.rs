@@ -2,9 +2,10 @@
 
 use domain::payment::{PaymentAuthorization, WALLET_PROVIDER};
 use domain::sale::{
-    self, CancelOrder, CancelQuote, Kind, LineAction, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState, State,
+    self, CancelOrder, CancelQuote, CommandKind, LineAction, MoveInLine, OrderState, PayOrder, PlaceOrder, PlaceState,
+    State,
 };
-use domain::secret::Secret;
+use domain::secret::HashedAndEncryptedSecret;
 use domain::subject;
 
 use super::commands::of_sales;
@@ -14,7 +15,7 @@ use crate::world::*;
 
 fn make_move(run: &mut Run, user: &str, what: LineAction) {
     let (sale, user, priority) = (SALE.into(), user.into(), run.rng.chance(20));
-    run.send(of_sales(Kind::MoveInLine(MoveInLine {
+    run.send(of_sales(CommandKind::MoveInLine(MoveInLine {
         sale,
         user,
         action: what.into(),
@@ -29,7 +30,7 @@ pub fn move_in_line(run: &mut Run) {
     make_move(run, user, what);
 }
 
-fn draw(run: &mut Run, units: u32) -> Vec<Secret> {
+fn draw(run: &mut Run, units: u32) -> Vec<HashedAndEncryptedSecret> {
     (0..units).map(|_| run.world.draw()).collect()
 }
 
@@ -61,7 +62,7 @@ pub fn place(run: &mut Run) {
     };
     let given_by = if is_given { "park".into() } else { String::new() };
     let command = PlaceOrder { units, codes, seats, given_by, item: item.id.clone(), ..order(&id, user) };
-    if !run.send_once(of_sales(Kind::PlaceOrder(command))) {
+    if !run.send_once(of_sales(CommandKind::PlaceOrder(command))) {
         return;
     }
     if !is_given {
@@ -88,12 +89,13 @@ pub fn pay(run: &mut Run) {
     let Some(bought) = run.pick_order(|bought| bought.state == OrderState::Pending) else { return };
     let (provider, payment_key) =
         if run.rng.chance(25) { (WALLET_PROVIDER, bought.user) } else { ("toss", format!("key-{}", run.rng.below(2))) };
-    let order_id = subject::of_order(SALE, &bought.id);
+    let order_id = subject::id_of_order(SALE, &bought.id);
     let payment =
         Some(PaymentAuthorization { provider: provider.into(), payment_key, order_id, amount_won: bought.price_won });
     let codes = draw(run, bought.units);
     let hashes = codes.iter().map(|code| code.hash.clone()).collect();
-    let command = of_sales(Kind::PayOrder(PayOrder { sale: SALE.into(), order: bought.id.clone(), payment, codes }));
+    let command =
+        of_sales(CommandKind::PayOrder(PayOrder { sale: SALE.into(), order: bought.id.clone(), payment, codes }));
     if run.send(command.clone()) {
         assert!(!bought.awaits_approval && !run.send(command), "{} was not to be paid", bought.id);
         if bought.codes.is_empty() {
@@ -109,14 +111,14 @@ pub fn cancel(run: &mut Run) {
     let (sale, order, request) = (SALE.into(), bought.id.clone(), run.request());
     let mut command = CancelOrder { sale, order, in_full, request_id: request, ..CancelOrder::default() };
     match run.rng.below(6) {
-        0 | 1 => command.vouchers = vec![unit as u32 + 1],
+        0 | 1 => command.voucher_numbers = vec![unit as u32 + 1],
         2 => command.seats = bought.seats.get(unit).cloned().into_iter().collect(),
         3 | 4 => command.units = 1,
         _ => {}
     }
     let quote = sale::quote_cancellation(&run.world.order(&bought.id), &command, run.now(), run.world.level)
         .unwrap_or_default();
-    if let Some(held) = bought.held.get(unit).filter(|_| !command.vouchers.is_empty()) {
+    if let Some(held) = bought.held.get(unit).filter(|_| !command.voucher_numbers.is_empty()) {
         let is_own = held.holder == bought.user && held.is_usable(run.now());
         let is_promised = !held.is_revoked && (in_full || (is_own && bought.promised_won(run.now()).is_some()));
         assert!(
@@ -126,7 +128,7 @@ pub fn cancel(run: &mut Run) {
         );
     }
     command.expected_refund_won = Some(quote.refund_won());
-    assert_eq!(run.send_once(of_sales(Kind::CancelOrder(command))), !quote.unit_refunds.is_empty(), "{quote:?}");
+    assert_eq!(run.send_once(of_sales(CommandKind::CancelOrder(command))), !quote.unit_refunds.is_empty(), "{quote:?}");
     if bought.is_live() && !quote.unit_refunds.is_empty() {
         revoke(run, &bought.id, &quote, in_full);
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::sale::{self, ItemStock, Order, OrderState, PlaceState, VoucherState};
+use domain::sale::{self, ItemWithCounts, Order, OrderState, PlaceState, VoucherState};
 use domain::triggers::{self, Purpose};
 use domain::{keys, ledger, subject, wallet};
 use serde_json::{Value, json};
@@ -101,7 +101,7 @@ fn events(run: &mut Run, orders: &[Order]) {
             continue;
         }
         let event: Value = serde_json::from_slice(&work.payload).expect("JSON");
-        let id = subject::parse_order(&named.subject).expect("of a sale").1.to_owned();
+        let id = subject::parse_sale_and_order(&named.subject).expect("of a sale").1.to_owned();
         found.push((id.clone(), event["event"].as_str().expect("a name").to_owned()));
         if !id.is_empty() {
             let version = event["version"].as_str().and_then(|version| version.parse().ok());
@@ -136,14 +136,18 @@ fn money(run: &Run) {
         let charge = charge.cloned().unwrap_or_default();
         assert!([0, charge.captured_won].contains(&payment.captured_won), "{payment:?}, {charge:?}");
         assert!(payment.refunded_won() <= charge.returned_won(), "{payment:?}, {charge:?}");
-        assert_eq!(payment.refunded_won() + payment.owed_refund_won(), bought.debt_won(payment.captured_won), "{id}");
+        assert_eq!(
+            payment.refunded_won() + payment.total_owed_refund_won(),
+            bought.debt_won(payment.captured_won),
+            "{id}"
+        );
         let debt_won = bought.debt_won(charge.captured_won);
         let is_within = match run.provider.lost.get(id) {
             Some(lost_won) => charge.refunded_won <= debt_won.max(*lost_won),
             None => charge.returned_won() <= debt_won,
         };
         assert!(is_within, "{id} was refunded twice: {payment:?}, {charge:?}");
-        in_transit += payment.owed_refund_won();
+        in_transit += payment.total_owed_refund_won();
         if !payment.is_from_wallet() {
             (captured, refunded) = (captured + payment.captured_won, refunded + payment.refunded_won());
         }
@@ -160,17 +164,17 @@ fn money(run: &Run) {
     assert_eq!(total, model.balances.values().sum::<u64>().cast_signed());
 }
 
-fn counters(run: &Run, stocked: &ItemStock, orders: &[Order]) {
+fn counters(run: &Run, stocked: &ItemWithCounts, orders: &[Order]) {
     let (Some(item), Some(counts)) = (&stocked.item, &stocked.counts) else { panic!("{stocked:?}") };
     let orders: Vec<&Order> = orders.iter().filter(|order| order.item == item.id).collect();
     let of = |state: OrderState| orders.iter().filter(move |order| order.state() == state);
     let held = || orders.iter().flat_map(|order| &run.model.orders[&order.id].held);
-    assert_eq!(counts.sold as usize, held().filter(|held| held.is_sold()).count());
+    assert_eq!(counts.sold_units as usize, held().filter(|held| held.is_sold()).count());
     assert_eq!(counts.used as usize, held().filter(|held| !held.uses.is_empty()).count());
     assert_eq!(counts.spent_won, held().map(Held::spent_won).sum::<u64>());
     // Another order may have taken over the seats of a hold that has ended.
     if item.seats.is_empty() || counts.pending == 0 {
-        assert_eq!(counts.held, of(OrderState::Pending).map(|order| order.units).sum::<u32>());
+        assert_eq!(counts.held_units, of(OrderState::Pending).map(|order| order.units).sum::<u32>());
     }
     assert!(counts.sold_or_held_units() + stocked.taken_by_other_price_classes <= item.stock, "{stocked:?}");
     let paying = of(OrderState::Pending).filter(|order| order.paying_since != 0).count();
@@ -178,11 +182,11 @@ fn counters(run: &Run, stocked: &ItemStock, orders: &[Order]) {
     let found = [of(OrderState::Pending).count(), paying, of(OrderState::Failed).count(), cancelled];
     assert_eq!([counts.pending, counts.paying, counts.failed, counts.cancelled], found.map(|count| count as u64));
     let numbers: BTreeSet<u64> = orders.iter().map(|order| order.number).collect();
-    assert!(numbers.len() == orders.len() && numbers.into_iter().eq(1..=counts.orders));
+    assert!(numbers.len() == orders.len() && numbers.into_iter().eq(1..=counts.orders_placed));
 }
 
 /// Checks that the seat plan shows exactly the seats of live orders, and that no two orders share one.
-fn seats(run: &Run, stocked: &ItemStock, orders: &[Order]) {
+fn seats(run: &Run, stocked: &ItemWithCounts, orders: &[Order]) {
     let Some(item) = stocked.item.as_ref().filter(|item| !item.seats.is_empty()) else { return };
     let mut expected = vec![b'.'; item.stock as usize];
     for order in orders.iter().filter(|order| order.item == item.id || run.model.shares_seats) {

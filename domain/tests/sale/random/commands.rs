@@ -2,10 +2,10 @@
 //! fails until a step makes it take effect.
 
 use domain::payment::{Outcome, RefundOutcome};
-use domain::sale::{LineAction, Sales};
-use domain::users::Users;
-use domain::wallet::Wallets;
-use domain::{Business, BusinessCommand, Kind as Asked, sale, users, wallet};
+use domain::sale::{LineAction, SaleBusiness};
+use domain::users::UserBusiness;
+use domain::wallet::WalletBusiness;
+use domain::{Business, BusinessCommand, CommandKind as Asked, sale, users, wallet};
 use prost::Message;
 
 /// Defines the names of the variants in `drawn`, and a function that returns the name of a value.
@@ -23,14 +23,14 @@ macro_rules! variants {
     };
 }
 
-variants!(SALES, of_sale, sale::Kind, drawn: [
+variants!(SALES, of_sale, sale::CommandKind, drawn: [
     Put, Open, Close, PlaceOrder, Tally, UseVoucher, ReturnVoucher, PayOrder, CancelOrder, ExpireOrder, MoveInLine,
     ExpireOffers, Housekeeping, DecideOrder, RefundOrder, ExtendVoucher, ReissueVoucher
 ], others: []);
 variants!(MOVES, of_move, LineAction, drawn: [Join, Enter, Leave, Expire], others: [Unspecified]);
-variants!(WALLETS, of_wallet, wallet::Kind, drawn: [Charge, Debit, Refund, Correction, Payout], others: [Unspecified]);
-variants!(USERS, of_user, users::Kind, drawn: [
-    SignUp, LogIn, LogOut, SetPassword, Block, Erase, EraseGifts, FinishErasurePass
+variants!(WALLETS, of_wallet, wallet::MovementKind, drawn: [Charge, Debit, Refund, Correction, Payout], others: [Unspecified]);
+variants!(USERS, of_user, users::CommandKind, drawn: [
+    SignUp, LogIn, LogOut, SetPassword, Block, Erase, EraseFromSentGifts, FinishErasurePass
 ], others: []);
 variants!(OUTCOMES, of_outcome, Outcome, drawn: [Captured, Declined, NotReached, Unknown], others: [Unspecified]);
 variants!(REFUNDS, of_refund, RefundOutcome, drawn: [Done, Refused], others: [Unspecified]);
@@ -54,31 +54,31 @@ pub fn all() -> impl Iterator<Item = &'static str> {
 
 /// Returns the names that a command reaches.
 pub fn names(command: &Asked) -> impl Iterator<Item = &'static str> + use<> {
-    let sale = opened::<Sales>(command).and_then(|command| command.kind);
+    let sale = opened::<SaleBusiness>(command).and_then(|command| command.kind);
     let detail = match (command, &sale) {
         (Asked::SettlePayment(settle), _) => of_outcome(&settle.outcome()),
         (Asked::SettleRefund(settle), _) => of_refund(&settle.outcome()),
-        (_, Some(sale::Kind::MoveInLine(command))) => of_move(&command.action()),
+        (_, Some(sale::CommandKind::MoveInLine(command))) => of_move(&command.action()),
         _ => None,
     };
-    let wallet = opened::<Wallets>(command).and_then(|command| of_wallet(&command.kind()));
-    let user = opened::<Users>(command).and_then(|command| of_user(&command.kind?));
+    let wallet = opened::<WalletBusiness>(command).and_then(|command| of_wallet(&command.kind()));
+    let user = opened::<UserBusiness>(command).and_then(|command| of_user(&command.kind?));
     [of_payment(command), sale.as_ref().and_then(of_sale), wallet, user, detail].into_iter().flatten()
 }
 
 pub fn describe(command: &Asked) -> String {
-    let sale = opened::<Sales>(command).map(|command| format!("{command:?}"));
-    let wallet = opened::<Wallets>(command).map(|command| format!("{command:?}"));
-    let user = opened::<Users>(command).map(|command| format!("{command:?}"));
+    let sale = opened::<SaleBusiness>(command).map(|command| format!("{command:?}"));
+    let wallet = opened::<WalletBusiness>(command).map(|command| format!("{command:?}"));
+    let user = opened::<UserBusiness>(command).map(|command| format!("{command:?}"));
     sale.or(wallet).or(user).unwrap_or_else(|| format!("{command:?}"))
 }
 
 /// Returns the command in an envelope, if it is one of the business `B`.
 pub fn opened<B: Business>(command: &Asked) -> Option<B::Command> {
     let Asked::Business(own) = command else { return None };
-    (own.business == B::NUMBER).then(|| B::Command::decode(own.command.clone()).expect("a command"))
+    (own.business == B::ID_IN_LOG).then(|| B::Command::decode(own.command.clone()).expect("a command"))
 }
 
-pub fn of_sales(kind: sale::Kind) -> Asked {
-    Asked::Business(BusinessCommand::wrap::<Sales>(&sale::Command { kind: Some(kind) }))
+pub fn of_sales(kind: sale::CommandKind) -> Asked {
+    Asked::Business(BusinessCommand::wrap::<SaleBusiness>(&sale::Command { kind: Some(kind) }))
 }

@@ -2,10 +2,10 @@
 
 use domain::payment::{Outcome, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use domain::remote::Step;
-use domain::sale::{DecideOrder, Kind, OrderState};
+use domain::sale::{CommandKind, DecideOrder, OrderState};
 use domain::triggers::{self, Purpose};
-use domain::wallet::{self, Wallets};
-use domain::{Kind as Asked, subject};
+use domain::wallet::{self, WalletBusiness};
+use domain::{CommandKind as Asked, subject};
 use prost::Message;
 
 use super::commands::{self, LATE_CAPTURE, WHOLE_AFTER_PART, of_sales};
@@ -41,7 +41,7 @@ pub fn work(run: &mut Run) {
 pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
     run.print(|| format!("{} runs with the fault {fault:?}", work.id));
     let named = triggers::parse_id(&work.id).expect("a trigger of a sale");
-    let (_, order) = subject::parse_order(&named.subject).expect("of a sale");
+    let (_, order) = subject::parse_sale_and_order(&named.subject).expect("of a sale");
     let is_first = run.provider.delivered.insert(work.id.clone());
     let result = match named.purpose {
         _ if fault == (Fault::DeadLetter { has_acted: false }) => None,
@@ -53,7 +53,12 @@ pub fn execute(run: &mut Run, work: &Work, fault: Fault) {
         Purpose::Refund => Some(refund(run, order, work, fault)),
         Purpose::ApproveOrder => {
             let (sale, approved) = (SALE.into(), fault != Fault::Rejected);
-            Some(of_sales(Kind::DecideOrder(DecideOrder { sale, order: order.into(), approved, reason: "no".into() })))
+            Some(of_sales(CommandKind::DecideOrder(DecideOrder {
+                sale,
+                order: order.into(),
+                approved,
+                reason: "no".into(),
+            })))
         }
         purpose => panic!("no executor for {purpose:?}"),
     };
@@ -137,10 +142,10 @@ fn refund(run: &mut Run, order: &str, work: &Work, fault: Fault) -> Asked {
 /// Sends a debit or a refund to its wallet. In the model, each order has one debit, and each refund counts once.
 fn move_in_wallet(run: &mut Run, order: &str, work: &Work) -> Asked {
     let step = Step::from_trigger(&work.id, &work.payload).expect("a step");
-    let movement = commands::opened::<Wallets>(&step.target_command()).expect("of a wallet");
+    let movement = commands::opened::<WalletBusiness>(&step.target_command()).expect("of a wallet");
     let model = &mut run.model;
     let balance_won = model.balances.entry(model.orders[order].user.clone()).or_default();
-    if movement.kind() == wallet::Kind::Refund {
+    if movement.kind() == wallet::MovementKind::Refund {
         if model.credits.insert((order.into(), movement.refund_number)) {
             *balance_won += movement.won;
             model.debits.get_mut(order).expect("a debit").refunded_won += movement.won;

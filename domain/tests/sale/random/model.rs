@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use domain::Kind as Asked;
-use domain::ledger::Day;
+use domain::CommandKind as Asked;
+use domain::ledger::KoreanDay;
 use domain::sale::{Item, Order, OrderState};
 use scheduler::time::Timestamp;
 
@@ -91,8 +91,8 @@ impl Bought {
             return None;
         }
         let (day, price_won) =
-            (|ms| Day::containing(Timestamp::from_millis(ms)).0, self.price_won / u64::from(self.units));
-        let today = Day::containing(now).0;
+            (|ms| KoreanDay::containing(Timestamp::from_millis(ms)).0, self.price_won / u64::from(self.units));
+        let today = KoreanDay::containing(now).0;
         let step = refund_steps.iter().find(|step| today + step.days_before <= day(*starts_at));
         let percent = if refund_steps.is_empty() { 100 } else { step?.percent };
         let terms = cancel.clone().unwrap_or_default();

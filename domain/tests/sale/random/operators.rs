@@ -1,8 +1,8 @@
 //! The steps of operators, and the end of a sequence, at which all debts must be paid.
 
 use domain::payment::{Payment, RefundState, ResolvePayment, ResolveRefund, RetryRefund};
-use domain::sale::{Kind, OrderState, RefundOrder};
-use domain::{Kind as Asked, ledger};
+use domain::sale::{CommandKind, OrderState, RefundOrder};
+use domain::{CommandKind as Asked, ledger};
 
 use super::checks;
 use super::commands::of_sales;
@@ -19,9 +19,10 @@ pub fn refund(run: &mut Run) {
     let most = card.map_or(left_won, |card| card.balance_won().min(left_won));
     let won = run.rng.of(&[1, most / 2, most, most, most + 1]);
     let (id, voucher) = (bought.id.clone(), card.map_or(0, |_| unit as u32 + 1));
-    let command = RefundOrder { sale: SALE.into(), order: id.clone(), won, voucher, request_id: run.request() };
+    let command =
+        RefundOrder { sale: SALE.into(), order: id.clone(), won, voucher_number: voucher, request_id: run.request() };
     let expected = (1..=most).contains(&won);
-    assert_eq!(run.send_once(of_sales(Kind::RefundOrder(command))), expected, "{won} won of {bought:?}");
+    assert_eq!(run.send_once(of_sales(CommandKind::RefundOrder(command))), expected, "{won} won of {bought:?}");
     if !expected {
         return;
     }
@@ -45,10 +46,11 @@ fn payments(run: &Run) -> Vec<(String, Payment)> {
 
 /// Acts on a payment that is open or being refunded, whether or not it needs review yet.
 pub fn review(run: &mut Run) {
-    let open = payments(run).into_iter().filter(|(_, payment)| payment.awaits_result() || payment.owes_refund());
+    let open =
+        payments(run).into_iter().filter(|(_, payment)| payment.awaits_capture_result() || payment.owes_refund());
     let Some((id, payment)) = run.rng.pick(open) else { return };
     let is_failed = payment.refund() == RefundState::Failed;
-    if payment.awaits_result() {
+    if payment.awaits_capture_result() {
         let overlooks = run.rng.chance(30);
         resolve(run, &id, &payment, overlooks);
     } else if run.rng.chance(75) {
@@ -89,7 +91,7 @@ fn refund_by_hand(run: &mut Run, id: &str, payment: &Payment) -> bool {
         request_id: request,
     }));
     if has_effect {
-        let refunded_won = payment.refunded_won() + payment.owed_refund_won() - payment.queued_refund_won;
+        let refunded_won = payment.refunded_won() + payment.total_owed_refund_won() - payment.queued_refund_won;
         let charge = run.provider.charges.get_mut(id).expect("a charge");
         charge.by_hand_won += refunded_won.saturating_sub(charge.returned_won());
     }
@@ -123,7 +125,7 @@ fn check_debts(run: &Run, is_retried: bool) {
 /// Lets executors finish, and operators settle what is left.
 pub fn finish(run: &mut Run) {
     run_all(run);
-    for (id, payment) in payments(run).iter().filter(|(_, payment)| payment.awaits_result()) {
+    for (id, payment) in payments(run).iter().filter(|(_, payment)| payment.awaits_capture_result()) {
         resolve(run, id, payment, false);
         checks::all(run);
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use domain::recovery::{self, Recovery};
-use domain::{BusinessCommand, Domains, Kind as Asked};
+use domain::recovery::{self, BackupRestoreBusiness};
+use domain::{BusinessCommand, CommandKind as Asked, Domains};
 use scheduler::command::TopicSettings;
 use scheduler::machine::Machine;
 use scheduler::memory::MemoryStore;
@@ -50,7 +50,7 @@ pub fn back_up_or_restore(run: &mut Run) {
         Some(backup) if run.rng.chance(40) => restore(run, backup),
         _ => {
             let command = recovery::Command { backup_at: run.world.now, ..recovery::Command::default() };
-            assert!(run.send(Asked::Business(BusinessCommand::wrap::<Recovery>(&command))));
+            assert!(run.send(Asked::Business(BusinessCommand::wrap::<BackupRestoreBusiness>(&command))));
             let (store, model, charges) = (run.world.store.clone(), run.model.clone(), run.provider.charges.clone());
             run.backup = Some(Backup { store, model, charges });
         }

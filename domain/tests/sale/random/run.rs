@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use domain::payment::{self, Payment};
 use domain::sale::{self, Order, Sale};
-use domain::{Kind as Asked, keys, subject};
+use domain::{CommandKind as Asked, keys, subject};
 use scheduler::time::Timestamp;
 
 use super::commands;
@@ -131,7 +131,7 @@ impl Run {
     }
 
     pub fn payment(&self, order: &str) -> Option<Payment> {
-        payment::get(&self.world.store, SHOP, &subject::of_order(SALE, order)).expect("read")
+        payment::get(&self.world.store, SHOP, &subject::id_of_order(SALE, order)).expect("read")
     }
 }
 

@@ -1,8 +1,8 @@
 //! The seller's steps, and the counts that a leader proposes.
 
 use domain::sale::{
-    self, CancelOrder, CancelTerms, CloseSale, GiftCardTerms, Item, Kind, LineSettings, OpenSale, Order, PutSale,
-    RefundStep, RejectedOrder, RejectionCount, Sale, State, Tally, TallyOfItem,
+    self, CancelOrder, CancelTerms, CloseSale, CommandKind, GiftCardTerms, Item, LineSettings, OpenSale, Order,
+    PutSale, RefundStep, RejectedOrder, RejectionCount, Sale, State, Tally, TallyOfItem,
 };
 
 use super::commands::of_sales;
@@ -42,7 +42,7 @@ pub fn begin(run: &mut Run) {
     }
     let line = if run.rng.chance(30) { line(run) } else { None };
     let sale = Some(Sale { line, keep_days: 30, rejection_topic: "rejections".into(), ..spring() });
-    assert!(run.send(of_sales(Kind::Put(PutSale { sale, items: items.clone(), ..PutSale::default() }))));
+    assert!(run.send(of_sales(CommandKind::Put(PutSale { sale, items: items.clone(), ..PutSale::default() }))));
     (run.model.items, run.model.shares_seats, run.world.now) = (items, shares_seats, OPENS);
 }
 
@@ -71,7 +71,7 @@ fn dates(item: &Item) -> Dates {
 fn put(run: &mut Run, sale: Sale, items: Vec<Item>) {
     let (stocked, before) = (run.world.stocked(), quotes(run));
     let orders = run.orders();
-    if !run.send(of_sales(Kind::Put(PutSale { sale: Some(sale), items: items.clone(), ..PutSale::default() }))) {
+    if !run.send(of_sales(CommandKind::Put(PutSale { sale: Some(sale), items: items.clone(), ..PutSale::default() }))) {
         return;
     }
     for ((old, new), stocked) in run.model.items.iter().zip(&items).zip(stocked) {
@@ -114,10 +114,12 @@ fn follow_dates(run: &mut Run, order: &Order, items: &[Item]) -> bool {
     before.changed_at = now;
     bought.had_start = before.had_start;
     let is_as_before = before.dates == dates(&items[index]);
-    let latest_start = |order: &Order| order.terms.as_ref().map_or(0, |terms| terms.starts_at.max(terms.latest_start));
+    let latest_start =
+        |order: &Order| order.refund_terms.as_ref().map_or(0, |terms| terms.starts_at.max(terms.latest_show_start));
     for (unit, held) in bought.held.iter_mut().enumerate().filter(|(_, held)| !held.is_revoked) {
         let issued = before.order.vouchers.get(unit).filter(|_| before.order.state() == sale::OrderState::Completed);
-        held.valid_until = issued.map_or(0, |voucher| voucher.expires_at).max(after.vouchers[unit].extended_until);
+        held.valid_until =
+            issued.map_or(0, |voucher| voucher.expires_at).max(after.vouchers[unit].expiry_set_by_operator);
         if is_as_before {
             assert_eq!(latest_start(&after), latest_start(&before.order), "{after:?}");
             assert!(issued.is_none() || after.vouchers[unit].expires_at == held.valid_until, "{after:?}");
@@ -131,7 +133,7 @@ fn quotes(run: &Run) -> Vec<(String, Option<u64>)> {
     let mut quotes = Vec::new();
     for order in run.orders() {
         for number in 1..=order.units {
-            let cancel = CancelOrder { vouchers: vec![number], ..CancelOrder::default() };
+            let cancel = CancelOrder { voucher_numbers: vec![number], ..CancelOrder::default() };
             let quote = sale::quote_cancellation(&order, &cancel, run.now(), run.world.level);
             quotes.push((order.id.clone(), quote.ok().map(|quote| quote.refund_won())));
         }
@@ -175,18 +177,20 @@ fn change(run: &mut Run, sale: &mut Sale, items: &mut [Item]) {
 
 pub fn open_or_close(run: &mut Run) {
     let kind = match run.sale().state(run.now()) {
-        State::Open if run.rng.chance(20) => Kind::Close(CloseSale { sale: SALE.into() }),
-        _ => Kind::Open(OpenSale { sale: SALE.into(), closes_at: run.world.now + 5 * DAY, closes_at_local: None }),
+        State::Open if run.rng.chance(20) => CommandKind::Close(CloseSale { sale: SALE.into() }),
+        _ => {
+            CommandKind::Open(OpenSale { sale: SALE.into(), closes_at: run.world.now + 5 * DAY, closes_at_local: None })
+        }
     };
     run.send(of_sales(kind));
 }
 
 pub fn tally(run: &mut Run) {
     let refused = vec![RejectionCount { reason: "SOLD_OUT".into(), count: 3 }];
-    let items = vec![TallyOfItem { item: "coupon".into(), repeated: 1, refused }];
+    let items = vec![TallyOfItem { item: "coupon".into(), duplicate_requests: 1, refused }];
     let (item, reason) = ("coupon".into(), "SOLD_OUT".into());
     let rejections = vec![RejectedOrder { item, reason, units: 1, at: run.world.now, ..RejectedOrder::default() }];
     let tally = Tally { sale: SALE.into(), term: 1, number: run.serial(), items, rejections, closed_as_sold_out: 0 };
-    assert!(run.send_once(of_sales(Kind::Tally(tally))));
+    assert!(run.send_once(of_sales(CommandKind::Tally(tally))));
     run.announced.push((String::new(), "sale.orders_rejected"));
 }

@@ -1,9 +1,9 @@
 //! The steps that change a user's wallet or account, and erasure.
 
 use bytes::Bytes;
-use domain::users::{self, Block, Kind, LogIn, PasswordHash, Session, SignUp, Users};
-use domain::wallet::{self, Wallets};
-use domain::{BusinessCommand, Kind as Asked};
+use domain::users::{self, Block, CommandKind, LogIn, PasswordHash, Session, SignUp, UserBusiness};
+use domain::wallet::{self, WalletBusiness};
+use domain::{BusinessCommand, CommandKind as Asked};
 
 use super::model::USERS;
 use super::run::Run;
@@ -18,44 +18,54 @@ pub fn marker(user: &str) -> String {
 
 pub fn begin(run: &mut Run) {
     for user in &USERS[..3] {
-        change_balance(run, user, wallet::Kind::Charge, 30_000);
+        change_balance(run, user, wallet::MovementKind::Charge, 30_000);
     }
 }
 
 pub fn move_money(run: &mut Run) {
-    let kind = run.rng.of(&[wallet::Kind::Charge, wallet::Kind::Correction, wallet::Kind::Payout]);
+    let kind =
+        run.rng.of(&[wallet::MovementKind::Charge, wallet::MovementKind::Correction, wallet::MovementKind::Payout]);
     let (user, won) = (run.rng.of(&USERS), 1 + run.rng.below(20_000));
     change_balance(run, user, kind, won);
 }
 
-fn change_balance(run: &mut Run, user: &str, kind: wallet::Kind, won: u64) {
+fn change_balance(run: &mut Run, user: &str, kind: wallet::MovementKind, won: u64) {
     let (id, before) = (format!("case-{}", run.serial()), run.model.balances.get(user).copied().unwrap_or_default());
-    let command =
-        wallet::Command { kind: kind.into(), user: user.into(), reference: id.clone(), id, refund_number: 0, won };
-    let after = if kind == wallet::Kind::Charge { Some(before + won) } else { before.checked_sub(won) };
+    let command = wallet::Command {
+        kind: kind.into(),
+        user: user.into(),
+        reference: id.clone(),
+        deduplication_id: id,
+        refund_number: 0,
+        won,
+    };
+    let after = if kind == wallet::MovementKind::Charge { Some(before + won) } else { before.checked_sub(won) };
     assert_eq!(
-        run.send_once(Asked::Business(BusinessCommand::wrap::<Wallets>(&command))),
+        run.send_once(Asked::Business(BusinessCommand::wrap::<WalletBusiness>(&command))),
         after.is_some(),
         "{before} won in the wallet"
     );
     let Some(after) = after else { return };
     run.model.balances.insert(user.into(), after);
     match kind {
-        wallet::Kind::Charge => run.model.charged_won += won,
-        wallet::Kind::Correction => run.model.charged_won -= won,
+        wallet::MovementKind::Charge => run.model.charged_won += won,
+        wallet::MovementKind::Correction => run.model.charged_won -= won,
         _ => run.model.paid_out_won += won,
     }
 }
 
-fn send(run: &mut Run, user: &str, kind: Kind) -> bool {
-    run.send(Asked::Business(BusinessCommand::wrap::<Users>(&users::Command { user: user.into(), kind: Some(kind) })))
+fn send(run: &mut Run, user: &str, kind: CommandKind) -> bool {
+    run.send(Asked::Business(BusinessCommand::wrap::<UserBusiness>(&users::Command {
+        user: user.into(),
+        kind: Some(kind),
+    })))
 }
 
 pub fn change_account(run: &mut Run) {
     if let Some(erasure) = users::oldest_due_erasure(&run.world.store, run.now()).expect("read") {
         assert!(
-            send(run, &erasure.user, Kind::EraseGifts(0))
-                && send(run, &erasure.user, Kind::FinishErasurePass(erasure.due))
+            send(run, &erasure.user, CommandKind::EraseFromSentGifts(0))
+                && send(run, &erasure.user, CommandKind::FinishErasurePass(erasure.due))
         );
     }
     let user = run.rng.of(&USERS);
@@ -63,14 +73,18 @@ pub fn change_account(run: &mut Run) {
     let session = Session { token_hash: private.clone(), ..Session::default() };
     let password = PasswordHash { hash: private.clone(), ..PasswordHash::default() };
     if !run.erased.contains(user) && run.model.accounts.insert(user) {
-        assert!(send(run, user, Kind::SignUp(SignUp { login_hash: private, password: Some(password), session })));
+        assert!(send(
+            run,
+            user,
+            CommandKind::SignUp(SignUp { login_hash: private, password: Some(password), session })
+        ));
         return;
     }
     let kind = match run.rng.below(6) {
-        0 => Kind::LogIn(LogIn { session, verified_password: None }),
-        1 => Kind::LogOut(private),
-        2 => Kind::SetPassword(password),
-        3 => Kind::Block(Block { blocked: run.rng.chance(70), reason: marker(user) }),
+        0 => CommandKind::LogIn(LogIn { session, verified_password: None }),
+        1 => CommandKind::LogOut(private),
+        2 => CommandKind::SetPassword(password),
+        3 => CommandKind::Block(Block { blocked: run.rng.chance(70), reason: marker(user) }),
         _ => return erase(run, user),
     };
     send(run, user, kind);
@@ -78,6 +92,6 @@ pub fn change_account(run: &mut Run) {
 
 /// Erases an account. Its orders, vouchers and wallet stay, because they hold only the user's id.
 pub fn erase(run: &mut Run, user: &'static str) {
-    assert_eq!(send(run, user, Kind::Erase(())), run.model.accounts.remove(user));
+    assert_eq!(send(run, user, CommandKind::Erase(())), run.model.accounts.remove(user));
     run.erased.insert(user);
 }

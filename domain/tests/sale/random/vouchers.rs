@@ -1,7 +1,7 @@
 //! The steps of shops and of support. The model predicts whether each takes effect.
 
 use bytes::Bytes;
-use domain::sale::{ExtendVoucher, Kind, ReissueVoucher, ReturnVoucher, ShopKey, UseVoucher};
+use domain::sale::{CommandKind, ExtendVoucher, ReissueVoucher, ReturnVoucher, ShopApiKey, UseVoucher};
 
 use super::commands::of_sales;
 use super::model::{Bought, Held, USERS};
@@ -19,8 +19,8 @@ fn pick(run: &mut Run, fits: impl Fn(&Bought) -> bool) -> Option<(String, usize,
     Some((bought.id, unit, held))
 }
 
-fn shop_key(key: &str) -> Option<ShopKey> {
-    (key != SERVICE).then(|| ShopKey { id: key.into(), shop: String::new() })
+fn shop_key(key: &str) -> Option<ShopApiKey> {
+    (key != SERVICE).then(|| ShopApiKey { id: key.into(), shop: String::new() })
 }
 
 pub fn spend(run: &mut Run) {
@@ -40,7 +40,7 @@ pub fn spend(run: &mut Run) {
         shop_key: shop_key(key),
         ..UseVoucher::default()
     };
-    assert_eq!(run.send_once(of_sales(Kind::UseVoucher(command))), expected, "{id}: {held:?}");
+    assert_eq!(run.send_once(of_sales(CommandKind::UseVoucher(command))), expected, "{id}: {held:?}");
     if expected {
         run.bought(&id).held[unit].uses.insert(request, (amount_won, key));
         run.announced.push((id, "voucher.used"));
@@ -60,7 +60,7 @@ pub fn undo(run: &mut Run) {
     let (code, shop_key) = (held.code.clone(), shop_key(key));
     let command =
         ReturnVoucher { code_hash: code, use_request_id: Bytes::from(vec![request; 16]), shop_key, use_number: 0 };
-    assert_eq!(run.send_once(of_sales(Kind::ReturnVoucher(command))), expected, "{id}: {held:?}");
+    assert_eq!(run.send_once(of_sales(CommandKind::ReturnVoucher(command))), expected, "{id}: {held:?}");
     if expected {
         let held = &mut run.bought(&id).held[unit];
         held.returned.insert(request);
@@ -76,12 +76,12 @@ pub fn reissue(run: &mut Run) {
     let command = ReissueVoucher {
         sale: SALE.into(),
         order: id.clone(),
-        voucher: unit as u32 + 1,
-        user: user.into(),
+        voucher_number: unit as u32 + 1,
+        new_holder: user.into(),
         code: Some(code.clone()),
         request_id: run.request(),
     };
-    assert_eq!(run.send_once(of_sales(Kind::ReissueVoucher(command))), held.is_open(), "{id}: {held:?}");
+    assert_eq!(run.send_once(of_sales(CommandKind::ReissueVoucher(command))), held.is_open(), "{id}: {held:?}");
     if held.is_open() {
         run.model.replaced.push(held.code.clone());
         let holder = if user.is_empty() { held.holder.clone() } else { user.into() };
@@ -94,9 +94,13 @@ pub fn extend(run: &mut Run) {
     let Some((id, unit, held)) = pick(run, Bought::is_live) else { return };
     let until = run.world.now + 1 + run.rng.below(12 * DAY);
     let expected = held.is_open() && until > held.valid_until;
-    let command =
-        ExtendVoucher { sale: SALE.into(), order: id.clone(), vouchers: vec![unit as u32 + 1], valid_until: until };
-    assert_eq!(run.send(of_sales(Kind::ExtendVoucher(command))), expected, "{id}: {held:?}");
+    let command = ExtendVoucher {
+        sale: SALE.into(),
+        order: id.clone(),
+        voucher_numbers: vec![unit as u32 + 1],
+        valid_until: until,
+    };
+    assert_eq!(run.send(of_sales(CommandKind::ExtendVoucher(command))), expected, "{id}: {held:?}");
     if expected {
         run.bought(&id).held[unit].valid_until = until;
     }

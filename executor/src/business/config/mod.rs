@@ -227,7 +227,7 @@ impl Config {
             services.settle = Duration::from_millis(ms);
         }
         self.add_payments(&mut services)?;
-        self.add_messengers(&mut services)?;
+        self.add_message_providers(&mut services)?;
         self.add_templates(&mut services)?;
         let topics = self.select_topics(&services)?;
         Ok((services, topics))
@@ -243,7 +243,7 @@ impl Config {
         Ok(())
     }
 
-    fn add_messengers(&self, services: &mut Services) -> Result<(), Error> {
+    fn add_message_providers(&self, services: &mut Services) -> Result<(), Error> {
         let mut messengers = std::mem::take(&mut services.messengers);
         if let Some(section) = &self.solapi {
             let secret_file = self.resolve_path(&section.api_secret_file);

@@ -51,7 +51,7 @@ impl SlackSection {
         let is_valid_name = |name: &str| {
             (1..=NAME_CHARS_MAX).contains(&name.chars().count())
                 && name.chars().all(|c| c.is_alphanumeric() || matches!(c, '-' | '_'))
-                && input::text::normalize_line(name).to_lowercase() == name
+                && input::text::normalize_single_line(name).to_lowercase() == name
         };
         if let Some(name) = self.channels.keys().find(|name| !is_valid_name(name)) {
             let message =

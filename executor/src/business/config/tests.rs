@@ -80,7 +80,7 @@ async fn everything_can_be_set_and_secrets_lie_beside_the_file() {
         (Channel::Push, false),
         (Channel::Operator, true),
     ] {
-        assert_eq!(services.messengers.for_sending(channel).is_some(), there, "{channel:?}");
+        assert_eq!(services.messengers.provider_for_sending(channel).is_some(), there, "{channel:?}");
     }
     assert!(!services.payments.is_empty());
 }

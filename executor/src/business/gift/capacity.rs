@@ -93,7 +93,7 @@ impl ProviderCapacity {
     /// Gives each provider `concurrency` permits, or else as many as keep it busy.
     pub(super) fn new(messengers: &Messengers, concurrency: Option<usize>) -> Self {
         let gate = |channels: &'static [Channel]| {
-            let provider_default = messengers.concurrency(channels)?;
+            let provider_default = messengers.default_concurrency(channels)?;
             let permit_count = concurrency.unwrap_or(provider_default);
             // If the executor crashes, every e-mail that has a turn is in doubt, even one that still waits for a
             // connection. So the mail relay never gets more permits than its default.

@@ -21,7 +21,7 @@ use crate::business::report::{self, Report};
 /// backoff, they take about two hours.
 const ATTEMPTS_MAX: u32 = 19;
 /// The attempts in which an executor with the right provider may get the gift. They take about a minute.
-const ATTEMPTS_WITHOUT_PROVIDER: u32 = 5;
+const ATTEMPTS_WITHOUT_PROVIDER_MAX: u32 = 5;
 /// The attempts in which a delivery may stay pending before the gift goes to manual review. They take about a day.
 const PENDING_DELIVERY_ATTEMPTS_MAX: u32 = 28;
 
@@ -117,7 +117,7 @@ impl FindGift {
         let provider = self.messengers.provider_for_lookup(last_attempt.channel());
         let (Some(provider), Some(to)) = (provider, recipient::address(&recipient, last_attempt.channel())) else {
             let error = format!("this executor has no provider or no address for {:?}", last_attempt.channel());
-            return retry_until(ATTEMPTS_WITHOUT_PROVIDER, error);
+            return retry_until(ATTEMPTS_WITHOUT_PROVIDER_MAX, error);
         };
         let first_turn_at = time_or_epoch(last_attempt.begun);
         // The cluster may have granted another turn to send long after the first one, so the listing delay counts from

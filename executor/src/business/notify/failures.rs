@@ -8,7 +8,7 @@ use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::fcm;
-use crate::providers::throttling::{mark_throttled, without_throttled_mark};
+use crate::providers::throttling::{with_throttled_prefix, without_throttled_mark};
 
 /// The channels that have not accepted a notification in this delivery.
 #[derive(Default)]
@@ -85,7 +85,7 @@ impl ChannelFailures {
         }
         let error = if self.is_throttled {
             // A marker in the error text makes this a throttle, which uses no attempt.
-            mark_throttled(error_list)
+            with_throttled_prefix(error_list)
         } else {
             format!("no channel accepted it: {error_list}")
         };

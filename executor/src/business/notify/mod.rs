@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::message::{FindOutcome, Language, Link, Message, Search, SendOutcome};
-use crate::providers::throttling::is_throttled;
+use crate::providers::throttling::is_throttling_error;
 
 use super::bulkhead::Bulkhead;
 use super::interruption::InterruptGuard;
@@ -128,8 +128,8 @@ impl Notify {
                 Err(reason) => failures.record_rejection(channel, reason),
             }
         }
-        let lacks_provider = notice.channels().any(|channel| self.messengers.for_sending(channel).is_none());
-        if candidates.is_empty() && lacks_provider && delivery.attempt() < report::ATTEMPTS_WITHOUT_PROVIDER {
+        let lacks_provider = notice.channels().any(|channel| self.messengers.provider_for_sending(channel).is_none());
+        if candidates.is_empty() && lacks_provider && delivery.attempt() < report::ATTEMPTS_WITHOUT_PROVIDER_MAX {
             if delivery.has_no_earlier_effect() {
                 delivery.mark_no_effect();
             }
@@ -182,7 +182,7 @@ impl Notify {
     ) -> Result<ChannelMessage<'_>, &'static str> {
         let provider = match channel {
             Channel::Operator => self.messengers.for_operators(subject.name()),
-            _ => self.messengers.for_sending(channel),
+            _ => self.messengers.provider_for_sending(channel),
         };
         let provider = provider.ok_or("NOT_CONFIGURED")?;
         let addressee = notice.to.clone().unwrap_or_default();
@@ -191,7 +191,9 @@ impl Notify {
             if channel == Channel::Operator { self.operator_language } else { recipient::language(&addressee) };
         let values = TextValues::from_notice(notice, language);
         let template = match channel {
-            Channel::Kakao => Some(self.templates.fill(subject, language, &values).ok_or("NO_TEMPLATE")?),
+            Channel::Kakao => {
+                Some(self.templates.fill_kakao_template(subject, language, &values).ok_or("NO_TEMPLATE")?)
+            }
             _ => None,
         };
         let text = if notice.withdrawn {
@@ -227,10 +229,10 @@ impl Notify {
         // for earlier messages. The key prevents a duplicate only on that channel, so a temporary failure must not lead
         // to the next channel.
         let relies_on_deduplication =
-            candidates.iter().any(|candidate| candidate.provider.still_deduplicates(delivery.fired()));
+            candidates.iter().any(|candidate| candidate.provider.deduplicates_key_first_used_at(delivery.fired()));
         for (index, candidate) in candidates.iter().enumerate() {
             // Between channels the handler may be stopped. `None`: it then reports that it was interrupted.
-            interrupt_guard.allow_stop(None);
+            interrupt_guard.allow_stop_with_outcome(None);
             let _permit = match self.fallback_limits.get(&candidate.channel).filter(|_| index > 0) {
                 Some(bulkhead) => {
                     let Some(permit) = bulkhead.acquire_unless_hung().await else {
@@ -274,7 +276,9 @@ impl Notify {
     ) -> ChannelResult {
         let searched: Vec<&ChannelMessage<'_>> = candidates
             .iter()
-            .filter(|candidate| candidate.is_at_most_once() && !candidate.provider.still_deduplicates(delivery.fired()))
+            .filter(|candidate| {
+                candidate.is_at_most_once() && !candidate.provider.deduplicates_key_first_used_at(delivery.fired())
+            })
             .collect();
         let mut searches = Vec::new();
         for ChannelMessage { provider, message, .. } in &searched {
@@ -291,7 +295,7 @@ impl Notify {
                 FindOutcome::Found { delivered: Some(false), .. } => failures.record_not_delivered(candidate.channel),
                 FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
                 FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
-                    match is_throttled(&reason) {
+                    match is_throttling_error(&reason) {
                         true => failures.record_throttle(candidate.channel, None, &reason),
                         false => failures.record_unknown_outcome(candidate.channel, None, &reason),
                     }
@@ -340,7 +344,7 @@ impl Notify {
             SendOutcome::Unknown { error } if !candidate.is_at_most_once() => {
                 failures.record_unknown_outcome(channel, None, &error)
             }
-            SendOutcome::Unknown { error } if provider.still_deduplicates(delivery.fired()) => {
+            SendOutcome::Unknown { error } if provider.deduplicates_key_first_used_at(delivery.fired()) => {
                 failures.record_unknown_outcome(channel, None, &error);
                 return ChannelResult::Stop;
             }

@@ -8,7 +8,7 @@ use crate::delivery::Delivery;
 use crate::metrics;
 use crate::outcome::Outcome;
 use crate::providers::payment::{CaptureResponse, Captured, Confirm, ConfirmOutcome, PaymentProvider};
-use crate::providers::throttling::is_throttled;
+use crate::providers::throttling::is_throttling_error;
 
 use super::payments::{self, CAPTURE_WINDOW, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
@@ -42,7 +42,8 @@ impl ConfirmPayment {
     /// Handles one delivery. `Err` is an outcome too, so that `?` can return one early.
     async fn confirm(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Confirm, &delivery).await?;
+        let provider =
+            self.payments.acquire_provider_within_limits(&work.provider, PaymentJobKind::Confirm, &delivery).await?;
         let request = Confirm {
             payment_key: work.payment_key,
             order_id: work.order_id,
@@ -104,7 +105,7 @@ fn outcome_of_response(
 fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: String) -> Outcome {
     let delay = after.unwrap_or_default().max(report::shortest_retry_delay(delivery).min(BACKOFF_MAX));
     match after {
-        _ if is_throttled(&error) && !payments::is_past_capture_window(delivery) => {
+        _ if is_throttling_error(&error) && !payments::is_past_capture_window(delivery) => {
             delivery.throttled(Some(delay), error)
         }
         Some(_) => delivery.retry_at_least(delay, error),

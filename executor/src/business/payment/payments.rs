@@ -86,7 +86,7 @@ impl Payments {
     ///
     /// An unknown name fails permanently, so that an operator sees it in the dead letters. Another executor might know
     /// the name, but there may be no such executor.
-    pub(super) async fn acquire_provider(
+    pub(super) async fn acquire_provider_within_limits(
         &self,
         name: &str,
         job: PaymentJobKind,
@@ -178,14 +178,15 @@ mod tests {
         let payments = Payments::new().with(Hung("a"), None).with(Hung("b"), None);
         let delivery = Delivery::from_proto(proto::v1::Delivery::default());
         let hung = join_all(
-            (0..payments.pool_size()).map(|_| payments.acquire_provider("a", PaymentJobKind::Refund, &delivery)),
+            (0..payments.pool_size())
+                .map(|_| payments.acquire_provider_within_limits("a", PaymentJobKind::Refund, &delivery)),
         )
         .await;
         assert_eq!(hung.iter().flatten().count(), payments.pool_size() / 2);
         assert!(delivery.is_snoozed(), "the other half uses no attempt");
         for (name, job) in [("a", PaymentJobKind::Confirm), ("a", PaymentJobKind::Query), ("b", PaymentJobKind::Refund)]
         {
-            assert!(payments.acquire_provider(name, job, &delivery).await.is_ok());
+            assert!(payments.acquire_provider_within_limits(name, job, &delivery).await.is_ok());
         }
     }
 
@@ -193,9 +194,14 @@ mod tests {
     async fn a_confirmation_overtakes_refunds_that_wait_for_the_rate_limit() {
         let payments = Payments::new().with(Hung("a"), Some(1));
         let (delivery, begun) = (Delivery::from_proto(proto::v1::Delivery::default()), Instant::now());
-        let refunds = join_all((0..20).map(|_| payments.acquire_provider("a", PaymentJobKind::Refund, &delivery)));
-        let confirmation =
-            async { payments.acquire_provider("a", PaymentJobKind::Confirm, &delivery).await.map(|_| begun.elapsed()) };
+        let refunds =
+            join_all((0..20).map(|_| payments.acquire_provider_within_limits("a", PaymentJobKind::Refund, &delivery)));
+        let confirmation = async {
+            payments
+                .acquire_provider_within_limits("a", PaymentJobKind::Confirm, &delivery)
+                .await
+                .map(|_| begun.elapsed())
+        };
         let (_, waited) = tokio::join!(biased; refunds, confirmation);
         assert_eq!((waited, begun.elapsed()), (Ok(Duration::from_secs(2)), Duration::from_secs(20)));
     }

@@ -7,7 +7,7 @@ use proto::payment::v1::{PayWork, PaymentOutcome, payment_outcome::Kind};
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 use crate::providers::payment::{Balance, Cancel, Captured, PaymentProvider, QueryOutcome};
-use crate::providers::throttling::{is_throttled, mark_throttled};
+use crate::providers::throttling::{is_throttling_error, with_throttled_prefix};
 
 use super::confirm::captured_report;
 use super::payments::{self, PaymentJobKind, Payments};
@@ -55,7 +55,8 @@ impl QueryPayment {
     /// `Err` is an early outcome, for a delivery that does not get as far as calling the provider.
     async fn query(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: PayWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Query, &delivery).await?;
+        let provider =
+            self.payments.acquire_provider_within_limits(&work.provider, PaymentJobKind::Query, &delivery).await?;
         // Despite its name, a `Balance` has the whole state of the payment.
         let queried = provider.query_balance(work.payment_key.clone()).await;
         if !matches!(&queried.outcome, QueryOutcome::Open { status } if provider.waits_for_deposit(status)) {
@@ -136,13 +137,13 @@ fn outcome_of_response(
         QueryOutcome::NotFound => (Kind::Declined, "the provider does not know the payment".to_owned()),
         // The payment has waited too long for a result, so even a throttle is now reported as a failed query.
         QueryOutcome::Unknown { error } if payments::is_past_capture_window(delivery) => (Kind::Unknown, error),
-        QueryOutcome::Unknown { error } if is_throttled(&error) => {
+        QueryOutcome::Unknown { error } if is_throttling_error(&error) => {
             return report::retry_or_throttle(delivery, response.retry_after, error);
         }
         // The provider asks for a delay, which a report cannot carry. A plain retry would use one of the attempts that
         // confirm a "not found". So the error is treated as a throttle.
         QueryOutcome::Unknown { error } if response.retry_after.is_some() => {
-            return report::retry_or_throttle(delivery, response.retry_after, mark_throttled(error));
+            return report::retry_or_throttle(delivery, response.retry_after, with_throttled_prefix(error));
         }
         QueryOutcome::Unknown { error } => (Kind::Unknown, error),
     };

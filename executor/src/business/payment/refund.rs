@@ -37,7 +37,8 @@ impl RefundPayment {
     /// `Ok` and `Err` are reported alike. `Err` lets the helpers end the handler early with `?`.
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;
+        let provider =
+            self.payments.acquire_provider_within_limits(&work.provider, PaymentJobKind::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         let balance_won = amount_to_refund(&work, &delivery, &queried)?;
         // `Cancel` is the request for a refund.
@@ -50,9 +51,9 @@ impl RefundPayment {
         };
         let response = provider.refund(request, queried.tax_free_won).await;
         match response.outcome {
-            CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(done_report(&work)),
+            CancelOutcome::Done { .. } | CancelOutcome::AlreadyDone => Err(refund_done_outcome(&work)),
             CancelOutcome::Refused { code, message } => {
-                Err(refused_report(&work, payments::format_error(&code, &message)))
+                Err(refund_refused_outcome(&work, payments::format_error(&code, &message)))
             }
             CancelOutcome::Later { after, error } => Err(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Unknown { error } => {
@@ -75,7 +76,7 @@ pub(super) struct ProviderAmounts {
 
 /// Returns the amounts in `queried`, the provider's response with the whole state of the payment. Returns the outcome
 /// to report instead if no refund can be made now.
-pub(super) fn provider_amounts(
+pub(super) fn amounts_or_early_outcome(
     work: &RefundWork,
     delivery: &Delivery,
     queried: &Balance,
@@ -90,7 +91,7 @@ pub(super) fn provider_amounts(
         }
         // The ledger has a capture, but the provider has none: not yet (`Open`), or for good (`Ended`).
         QueryOutcome::Open { status } | QueryOutcome::Ended { status } => {
-            return Err(refused_report(work, format!("the provider reports {status}: nothing was captured")));
+            return Err(refund_refused_outcome(work, format!("the provider reports {status}: nothing was captured")));
         }
         QueryOutcome::NotFound => return Err(Outcome::retry("the provider does not find the payment")),
         QueryOutcome::Unknown { error } => {
@@ -101,15 +102,15 @@ pub(super) fn provider_amounts(
 
 /// Returns the amount to refund in won, or the outcome to report if no refund is to be made now.
 fn amount_to_refund(work: &RefundWork, delivery: &Delivery, queried: &Balance) -> Result<u64, Outcome> {
-    let ProviderAmounts { captured_won, remaining_won } = provider_amounts(work, delivery, queried)?;
+    let ProviderAmounts { captured_won, remaining_won } = amounts_or_early_outcome(work, delivery, queried)?;
     let ledger_won = work.amount_won;
     if remaining_won == 0 {
-        return Err(done_report(work));
+        return Err(refund_done_outcome(work));
     }
     if remaining_won > ledger_won {
         let error =
             format!("{remaining_won} of {captured_won} won are left at the provider, {ledger_won} in the ledger");
-        return Err(refused_report(work, error));
+        return Err(refund_refused_outcome(work, error));
     }
     if remaining_won < ledger_won {
         tracing::warn!(
@@ -122,12 +123,12 @@ fn amount_to_refund(work: &RefundWork, delivery: &Delivery, queried: &Balance) -
 }
 
 /// Returns the report `DONE`. `part` is the number of a partial refund, whose handler also uses this function.
-pub(super) fn done_report(work: &RefundWork) -> Outcome {
+pub(super) fn refund_done_outcome(work: &RefundWork) -> Outcome {
     RefundOutcome { payment: work.payment.clone(), kind: Kind::Done.into(), part: work.part, ..Default::default() }
         .to_outcome()
 }
 
-pub(super) fn refused_report(work: &RefundWork, error: String) -> Outcome {
+pub(super) fn refund_refused_outcome(work: &RefundWork, error: String) -> Outcome {
     let error = report::truncate_error(error);
     RefundOutcome { payment: work.payment.clone(), kind: Kind::Refused.into(), part: work.part, error }.to_outcome()
 }

@@ -6,7 +6,7 @@
 use proto::payment::v1::RefundWork;
 
 use super::payments::{self, AcquiredProvider, PaymentJobKind, Payments};
-use super::refund::{done_report, format_reason, provider_amounts, refused_report};
+use super::refund::{amounts_or_early_outcome, format_reason, refund_done_outcome, refund_refused_outcome};
 use crate::business::report;
 use crate::delivery::Delivery;
 use crate::outcome::Outcome;
@@ -40,13 +40,14 @@ impl RefundPart {
     /// Handles one delivery. `Err` is an outcome too, even a success, so that `?` can return one early.
     async fn refund(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: RefundWork = report::decode_payload(&delivery)?;
-        let provider = self.payments.acquire_provider(&work.provider, PaymentJobKind::Refund, &delivery).await?;
+        let provider =
+            self.payments.acquire_provider_within_limits(&work.provider, PaymentJobKind::Refund, &delivery).await?;
         let queried = provider.query_balance(work.payment_key.clone()).await;
         // The empty text: no call has failed yet.
         require_still_owed(&work, &delivery, &queried, "")?;
         let response = Self::send_refund(&work, &provider, queried.tax_free_won, delivery.attempt()).await;
         let (error, needs_review) = match response.outcome {
-            CancelOutcome::Done { .. } => return Ok(done_report(&work)),
+            CancelOutcome::Done { .. } => return Ok(refund_done_outcome(&work)),
             // `Later` is a temporary rejection. If the provider is throttling, the retry uses no attempt.
             CancelOutcome::Later { after, error } => return Ok(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Refused { code, message } => (payments::format_error(&code, &message), true),
@@ -58,7 +59,7 @@ impl RefundPart {
         };
         require_still_owed(&work, &delivery, &provider.query_balance(work.payment_key.clone()).await, &error)?;
         Ok(if needs_review {
-            refused_report(&work, error)
+            refund_refused_outcome(&work, error)
         } else {
             report::retry_or_throttle(&delivery, response.retry_after, error)
         })
@@ -103,16 +104,16 @@ fn require_still_owed(
     queried: &Balance,
     last_error: &str,
 ) -> Result<(), Outcome> {
-    let left_won = provider_amounts(work, delivery, queried)?.remaining_won;
+    let left_won = amounts_or_early_outcome(work, delivery, queried)?.remaining_won;
     match work.balance_won.checked_sub(left_won) {
         Some(0) => Ok(()),
-        Some(refunded_won) if refunded_won == work.amount_won => Err(done_report(work)),
+        Some(refunded_won) if refunded_won == work.amount_won => Err(refund_done_outcome(work)),
         _ => {
             let ledger_won = work.balance_won;
             let separator = if last_error.is_empty() { "" } else { "; " };
             let error =
                 format!("{left_won} won are left at the provider, {ledger_won} in the ledger{separator}{last_error}");
-            Err(refused_report(work, error))
+            Err(refund_refused_outcome(work, error))
         }
     }
 }

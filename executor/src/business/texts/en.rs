@@ -67,11 +67,11 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
         }
         // To the operators, about a record that needs manual review.
         Subject::Attention if values.is_about_order() => {
-            ("An order needs attention".to_owned(), format!("Order {}: {}", values.gift_id, values.reason), "")
+            ("An order needs attention".to_owned(), format!("Order {}: {}", values.gift_or_order_id, values.reason), "")
         }
         Subject::Attention => {
             let reason = non_empty_or(&values.reason, "no reason known");
-            ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", values.gift_id), "")
+            ("A gift needs attention".to_owned(), format!("Gift {}: {reason}", values.gift_or_order_id), "")
         }
         Subject::Declined => {
             let body = format!(
@@ -132,7 +132,9 @@ pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
         Subject::ExpiresSoon => {
             ("Your gift expires soon", format!("{product} is not used yet.{until}"), "See the gift")
         }
-        Subject::Attention => ("A gift needs attention", format!("Gift {} needs attention", values.gift_id), ""),
+        Subject::Attention => {
+            ("A gift needs attention", format!("Gift {} needs attention", values.gift_or_order_id), "")
+        }
         Subject::Declined => {
             ("Your gift is not reserved", format!("Payment declined: gift for {recipient} not reserved."), "")
         }

@@ -61,11 +61,14 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
             let body = format!("{greeting}아직 쓰지 않은 선물이 있어요.\n\n상품: {item}{until}");
             ("선물의 사용 기한이 다가와요".to_owned(), body, "선물 보기")
         }
-        Subject::Attention if values.is_about_order() => {
-            ("확인이 필요한 주문이 있습니다".to_owned(), format!("주문 {}: {}", values.gift_id, values.reason), "")
-        }
+        Subject::Attention if values.is_about_order() => (
+            "확인이 필요한 주문이 있습니다".to_owned(),
+            format!("주문 {}: {}", values.gift_or_order_id, values.reason),
+            "",
+        ),
         Subject::Attention => {
-            let body = format!("선물 {}: {}", values.gift_id, non_empty_or(&values.reason, "까닭을 알 수 없음"));
+            let body =
+                format!("선물 {}: {}", values.gift_or_order_id, non_empty_or(&values.reason, "까닭을 알 수 없음"));
             ("확인이 필요한 선물이 있습니다".to_owned(), body, "")
         }
         Subject::Declined => {
@@ -123,7 +126,9 @@ pub(super) fn sms_text(subject: Subject, values: &TextValues) -> MessageText {
         Subject::ExpiresSoon => {
             ("선물의 사용 기한이 다가와요", format!("쓰지 않은 선물 {product}.{until}"), "선물 보기")
         }
-        Subject::Attention => ("확인이 필요한 선물이 있습니다", format!("선물 {} 확인 필요", values.gift_id), ""),
+        Subject::Attention => {
+            ("확인이 필요한 선물이 있습니다", format!("선물 {} 확인 필요", values.gift_or_order_id), "")
+        }
         Subject::Declined => {
             ("선물을 예약하지 못했어요", format!("결제가 승인되지 않아 {recipient} 선물이 예약되지 않았어요."), "")
         }

@@ -18,7 +18,7 @@ use proto::notification::v1::News;
 
 use crate::providers::charset;
 use crate::providers::message::Language;
-use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, longest_prefix};
+use crate::providers::solapi::text::{SMS_BYTES_MAX, euc_kr_length, truncate_to_euc_kr_bytes};
 
 /// The kind of a message: the event that it is about. It is not the subject line of an e-mail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,7 +131,10 @@ impl MessageText {
             Channel::Sms | Channel::Kakao => {
                 let bytes_left = SMS_BYTES_MAX.saturating_sub(euc_kr_length(&self.body) + "[] ".len());
                 MessageText {
-                    body: prefixed(longest_prefix(&charset::transliterate(name), bytes_left).trim(), self.body),
+                    body: prefixed(
+                        truncate_to_euc_kr_bytes(&charset::to_carrier_charset(name), bytes_left).trim(),
+                        self.body,
+                    ),
                     ..self
                 }
             }

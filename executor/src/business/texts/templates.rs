@@ -55,7 +55,12 @@ impl Templates {
         Ok(self)
     }
 
-    pub(crate) fn fill(&self, subject: Subject, language: Language, values: &TextValues) -> Option<Template> {
+    pub(crate) fn fill_kakao_template(
+        &self,
+        subject: Subject,
+        language: Language,
+        values: &TextValues,
+    ) -> Option<Template> {
         let template = self.0.get(&(subject, language))?;
         let variables = template.variables.iter().map(|(placeholder, field)| {
             // Kakao rejects a message with an empty value.

@@ -199,7 +199,7 @@ fn the_gift_carries_the_senders_words() {
         expires_at: Some(prost_types::Timestamp { seconds: 1_805_122_800, nanos: 0 }),
         ..BeginSendResponse::default()
     };
-    let values = TextValues::from_send_permission("gift-1", &turn, Language::Korean);
+    let values = TextValues::from_granted_turn("gift-1", &turn, Language::Korean);
     let text = render(Subject::Gift, &values, Language::Korean, Channel::Email);
     assert_eq!(text.title, "박선물님이 보낸 선물이 도착했어요");
     assert_eq!(
@@ -254,11 +254,11 @@ fn templates_are_filled_by_placeholder_name() {
     let templates =
         Templates::new().with(Subject::Received, Language::Korean, template.clone()).expect("fields there are");
     let values = TextValues { sender: "김".into(), product: "커피".into(), ..TextValues::default() };
-    let filled = templates.fill(Subject::Received, Language::Korean, &values).expect("a template");
+    let filled = templates.fill_kakao_template(Subject::Received, Language::Korean, &values).expect("a template");
     let expected = [("보낸사람", "김"), ("상품", "커피"), ("내용", "-")];
     assert_eq!(filled.variables, expected.map(|(gap, value)| (gap.to_owned(), value.to_owned())).into());
-    assert_eq!(templates.fill(Subject::Received, Language::English, &values), None);
-    assert_eq!(templates.fill(Subject::Sent, Language::Korean, &values), None);
+    assert_eq!(templates.fill_kakao_template(Subject::Received, Language::English, &values), None);
+    assert_eq!(templates.fill_kakao_template(Subject::Sent, Language::Korean, &values), None);
 
     let wrong = TemplateConfig { variables: BTreeMap::from([("코드".into(), "code".into())]), ..template };
     let error = Templates::new().with(Subject::Gift, Language::Korean, wrong).expect_err("no such field");

@@ -23,7 +23,7 @@ const ERASED_NAMES: [&str; 2] = ["A former user", "탈퇴한 회원"];
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TextValues {
     /// The id of the gift. Only operators see it.
-    pub gift_id: String,
+    pub gift_or_order_id: String,
     /// The sender's name. It is empty if there is none.
     pub sender: String,
     /// The recipient's name. It is empty if there is none.
@@ -61,7 +61,7 @@ impl TextValues {
         let send_at = zoned_time(notice.send_at_ms, &zone);
         let expires_at = zoned_time(notice.expires_at_ms, &zone);
         TextValues {
-            gift_id: single_line(&notice.gift, 64),
+            gift_or_order_id: single_line(&notice.gift, 64),
             sender: person_name(&notice.sender_name),
             recipient: person_name(&notice.recipient_name),
             product: single_line(&notice.product, 100),
@@ -80,7 +80,7 @@ impl TextValues {
     }
 
     /// Returns the values of a gift message, from the response with which the cluster permits sending it.
-    pub(crate) fn from_send_permission(gift: &str, permission: &BeginSendResponse, language: Language) -> Self {
+    pub(crate) fn from_granted_turn(gift: &str, permission: &BeginSendResponse, language: Language) -> Self {
         let no_product = Product::default();
         let no_recipient = Party::default();
         let product = permission.product.as_ref().unwrap_or(&no_product);
@@ -90,7 +90,7 @@ impl TextValues {
             Some(at.to_zoned(recipient::time_zone(recipient)))
         });
         TextValues {
-            gift_id: single_line(gift, 64),
+            gift_or_order_id: single_line(gift, 64),
             sender: person_name(&permission.sender_name),
             recipient: person_name(&recipient.name),
             product: single_line(&product.name, 100),
@@ -106,7 +106,7 @@ impl TextValues {
     /// Returns a copy whose names fit the character set and the length of a text message. If nothing is left of a name,
     /// such as a single emoji, the person has none, and the product gets a generic one.
     pub(super) fn shortened_for_sms(&self, language: Language) -> Self {
-        let fit_name = |name: &str, otherwise: &str, chars_max| match charset::transliterate(name).trim() {
+        let fit_name = |name: &str, otherwise: &str, chars_max| match charset::to_carrier_charset(name).trim() {
             "" if !name.is_empty() => otherwise.to_owned(),
             name if name == otherwise => otherwise.to_owned(),
             name => ellipsize(name, chars_max),
@@ -119,9 +119,9 @@ impl TextValues {
         }
     }
 
-    /// Returns whether `gift_id` holds the id of an order's payment, `SALE=ORDER`. No gift's id has that form.
+    /// Returns whether `gift_or_order_id` holds the id of an order's payment, `SALE=ORDER`. No gift's id has that form.
     pub(super) fn is_about_order(&self) -> bool {
-        self.gift_id.contains('=')
+        self.gift_or_order_id.contains('=')
     }
 
     /// Returns the value of one of the template fields.
@@ -163,7 +163,11 @@ fn multi_line(text: &str, chars_max: usize) -> String {
 
 fn person_name(text: &str) -> String {
     // Release 0.1.0 stored names without normalizing them.
-    if ERASED_NAMES.contains(&text) { String::new() } else { single_line(&input::text::normalize_line(text), 60) }
+    if ERASED_NAMES.contains(&text) {
+        String::new()
+    } else {
+        single_line(&input::text::normalize_single_line(text), 60)
+    }
 }
 
 /// Returns the word for a product without a name.

@@ -18,7 +18,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::delivery::Delivery;
 use crate::handler::Handler;
 use crate::handlers::{format_fencing_token, links};
-use crate::outbound::{parse_seconds, rfc3339};
+use crate::outbound::{format_rfc3339, parse_seconds};
 use crate::outcome::{DataError, OUTPUT_BYTES_MAX, Outcome};
 use process_group::ProcessGroup;
 
@@ -142,7 +142,7 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
     let (status, output, stderr_tail) = tokio::join!(
         run,
         pipes::collect_stdout(stdout, has_ended.clone(), &output_too_large),
-        pipes::relay_stderr(stderr, has_ended)
+        pipes::relay_stderr_keeping_tail(stderr, has_ended)
     );
     let _ = outcome_sender.send(match status {
         _ if output.as_ref().is_some_and(|bytes| bytes.len() > OUTPUT_BYTES_MAX) => {
@@ -155,7 +155,8 @@ async fn supervise(mut child: Child, delivery: &Delivery, mut outcome_sender: on
             // A service manager signals all processes of a service, and the command may get its signal first. Wait to
             // see whether the executor is shutting down too.
             tokio::time::sleep(SERVICE_MANAGER_SIGNAL_GAP_MAX).await;
-            let interrupted = delivery.outcome_if_interrupted("ended by a signal during the shutdown of its executor");
+            let interrupted =
+                delivery.outcome_if_shutting_down("ended by a signal during the shutdown of its executor");
             interrupted.unwrap_or_else(|| failure_outcome(delivery, status, &stderr_tail))
         }
         Some(Ok(status)) => failure_outcome(delivery, status, &stderr_tail),
@@ -212,9 +213,9 @@ fn environment(delivery: &Delivery) -> Vec<(&'static str, String)> {
         ("BOSINGAK_PARTITION", delivery.partition().to_string()),
         ("BOSINGAK_GENERATION", delivery.generation().to_string()),
         ("BOSINGAK_ATTEMPT", delivery.attempt().to_string()),
-        ("BOSINGAK_DUE", rfc3339(delivery.due())),
-        ("BOSINGAK_FIRED", rfc3339(delivery.fired())),
-        ("BOSINGAK_CREATED", delivery.created().map(rfc3339).unwrap_or_default()),
+        ("BOSINGAK_DUE", format_rfc3339(delivery.due())),
+        ("BOSINGAK_FIRED", format_rfc3339(delivery.fired())),
+        ("BOSINGAK_CREATED", delivery.created().map(format_rfc3339).unwrap_or_default()),
         ("BOSINGAK_FENCING_TOKEN", format_fencing_token(delivery.fencing_token())),
         ("BOSINGAK_IDEMPOTENCY_KEY", delivery.idempotency_key()),
         ("BOSINGAK_LEASE_MS", delivery.time_left().as_millis().to_string()),

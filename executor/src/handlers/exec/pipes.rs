@@ -19,7 +19,7 @@ const CHUNK_BYTES: usize = 65_536;
 const READ_AFTER_EXIT: Duration = Duration::from_millis(200);
 
 /// Copies standard error to that of the executor, and returns its end.
-pub(super) async fn relay_stderr(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
+pub(super) async fn relay_stderr_keeping_tail(pipe: ChildStderr, command_ended: impl Future) -> Vec<u8> {
     let keep_tail = |captured: &mut Vec<u8>| drop(captured.drain(..captured.len().saturating_sub(TAIL_BYTES)));
     copy_and_capture(pipe, tokio::io::stderr(), command_ended, keep_tail).await
 }

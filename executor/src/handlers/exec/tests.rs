@@ -215,7 +215,7 @@ async fn a_stopped_command_gets_sigterm_and_sigkill_before_its_job_ends() {
 struct Draining;
 
 impl JobHandle for Draining {
-    fn is_draining(&self) -> bool {
+    fn is_shutting_down(&self) -> bool {
         true
     }
 }

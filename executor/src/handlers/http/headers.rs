@@ -5,7 +5,7 @@ use serde::de::IgnoredAny;
 
 use crate::delivery::Delivery;
 use crate::handlers::{format_fencing_token, links};
-use crate::outbound::rfc3339;
+use crate::outbound::format_rfc3339;
 
 /// The headers that control the HTTP connection or framing.
 const CONNECTION_HEADERS: [&str; 7] =
@@ -51,7 +51,7 @@ pub(super) fn for_delivery(delivery: &Delivery, custom_headers: &HeaderMap) -> R
     let dependencies =
         links::dependencies_json(delivery, DEPENDENCIES_BYTES_MAX).map(|list| ("bosingak-dependencies", list));
     let counts = links::child_counts_json(delivery).map(|counts| ("bosingak-child-counts", counts));
-    let created = delivery.created().map(|created| ("bosingak-created", rfc3339(created)));
+    let created = delivery.created().map(|created| ("bosingak-created", format_rfc3339(created)));
     for (name, value) in
         metadata_headers(delivery).into_iter().chain(created).chain(trace).chain(dependencies).chain(counts)
     {
@@ -76,8 +76,8 @@ fn metadata_headers(delivery: &Delivery) -> [(&'static str, String); 10] {
         ("bosingak-partition", delivery.partition().to_string()),
         ("bosingak-generation", delivery.generation().to_string()),
         ("bosingak-attempt", delivery.attempt().to_string()),
-        ("bosingak-due", rfc3339(delivery.due())),
-        ("bosingak-fired", rfc3339(delivery.fired())),
+        ("bosingak-due", format_rfc3339(delivery.due())),
+        ("bosingak-fired", format_rfc3339(delivery.fired())),
         ("bosingak-fencing-token", format_fencing_token(delivery.fencing_token())),
         ("idempotency-key", delivery.idempotency_key()),
     ]

@@ -22,8 +22,8 @@ pub use headers::HeaderError;
 use response::Redirect;
 use signature::Signer;
 pub(crate) use signature::parse_signing_keys;
+pub(crate) use statuses::ErrorStatusSet;
 pub use statuses::StatusError;
-pub(crate) use statuses::Statuses;
 
 /// The maximum number of redirects that are followed for one delivery.
 const REDIRECTS_MAX: usize = 5;
@@ -72,7 +72,7 @@ pub struct Http {
     url: Url,
     custom_headers: HeaderMap,
     signer: Signer,
-    retried_statuses: Statuses,
+    retried_statuses: ErrorStatusSet,
     keeps_output: bool,
 }
 
@@ -97,7 +97,7 @@ impl Http {
             url,
             custom_headers: HeaderMap::new(),
             signer: Signer::default(),
-            retried_statuses: Statuses::retried_by_default(),
+            retried_statuses: ErrorStatusSet::retried_by_default(),
             keeps_output: false,
         })
     }
@@ -113,10 +113,10 @@ impl Http {
     /// Retries responses with this status, instead of failing permanently. Returns an error unless it is in the range
     /// 400 to 599.
     pub fn retry_status(self, status: u16) -> Result<Self, StatusError> {
-        Ok(self.retry_statuses(&Statuses::range(status, status)?))
+        Ok(self.retry_statuses(&ErrorStatusSet::range(status, status)?))
     }
 
-    pub(crate) fn retry_statuses(mut self, statuses: &Statuses) -> Self {
+    pub(crate) fn retry_statuses(mut self, statuses: &ErrorStatusSet) -> Self {
         self.retried_statuses.add(statuses);
         self
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use reqwest::header::{HeaderMap, LOCATION, RETRY_AFTER};
 use reqwest::{Response, StatusCode, Url};
 
-use super::Statuses;
+use super::ErrorStatusSet;
 use crate::delivery::Delivery;
 use crate::outbound::parse_retry_after;
 use crate::outcome::Outcome;
@@ -64,7 +64,7 @@ pub(super) fn decide_redirect(from: &Url, status: StatusCode, headers: &HeaderMa
 }
 
 /// Returns the outcome for a response that is not a redirect.
-pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_statuses: &Statuses) -> Outcome {
+pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_statuses: &ErrorStatusSet) -> Outcome {
     let status = response.status();
     if status.is_success() {
         return Outcome::Success;

@@ -16,14 +16,14 @@ pub struct StatusError(String);
 
 /// A set of error statuses.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Statuses(BTreeSet<u16>);
+pub(crate) struct ErrorStatusSet(BTreeSet<u16>);
 
-impl Statuses {
+impl ErrorStatusSet {
     /// Returns the statuses that are retried by default, because the receiver is at fault and not the job.
     pub fn retried_by_default() -> Self {
         let busy = (500..=599).chain([408, 425]);
         let not_set_up = [401, 403, 404, 405, 407, 413, 415, 421, 422];
-        Statuses(busy.chain(not_set_up).collect())
+        ErrorStatusSet(busy.chain(not_set_up).collect())
     }
 
     /// Returns the statuses from `first` to `last`, inclusive.
@@ -34,10 +34,10 @@ impl Statuses {
         if first > last {
             return Err(StatusError(format!("{first}-{last} is an empty range: expected {last}-{first}")));
         }
-        Ok(Statuses((first..=last).collect()))
+        Ok(ErrorStatusSet((first..=last).collect()))
     }
 
-    pub fn add(&mut self, other: &Statuses) {
+    pub fn add(&mut self, other: &ErrorStatusSet) {
         self.0.extend(&other.0);
     }
 
@@ -46,17 +46,17 @@ impl Statuses {
     }
 }
 
-impl FromStr for Statuses {
+impl FromStr for ErrorStatusSet {
     type Err = StatusError;
 
     /// Parses statuses (`409`), ranges (`409-412`) and classes (`4xx`), separated by commas, semicolons or spaces.
     fn from_str(text: &str) -> Result<Self, StatusError> {
-        let text = input::text::normalize_ascii(text).to_lowercase();
+        let text = input::text::fold_lookalikes_and_trim(text).to_lowercase();
         let text = text.split(['-', '~']).map(str::trim).collect::<Vec<_>>().join("-");
-        let mut statuses = Statuses::default();
+        let mut statuses = ErrorStatusSet::default();
         for item in text.split([',', ';', ' ']).filter(|item| !item.is_empty()) {
             let (first, last) = parse_range(item).ok_or_else(|| syntax_error(item))?;
-            statuses.add(&Statuses::range(first, last)?);
+            statuses.add(&ErrorStatusSet::range(first, last)?);
         }
         if statuses.0.is_empty() { Err(syntax_error(&text)) } else { Ok(statuses) }
     }
@@ -85,7 +85,7 @@ mod tests {
             (&["4xx,5xx", "4xx-5xx"], 400..=599),
         ] {
             for text in texts {
-                assert_eq!(text.parse::<Statuses>().expect(text).0, expected.clone().collect(), "{text}");
+                assert_eq!(text.parse::<ErrorStatusSet>().expect(text).0, expected.clone().collect(), "{text}");
             }
         }
     }
@@ -103,7 +103,7 @@ mod tests {
             ("400-600", "600 is not an error status"),
             ("412-409", "412-409 is an empty range: expected 409-412"),
         ] {
-            let error = text.parse::<Statuses>().expect_err(text).to_string();
+            let error = text.parse::<ErrorStatusSet>().expect_err(text).to_string();
             assert!(error.starts_with(expected), "{text}: {error}");
         }
     }

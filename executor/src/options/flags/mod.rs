@@ -29,7 +29,7 @@ pub struct RunOptions {
     /// BOSINGAK_* variables. Exit code 0 is success, 65 is a permanent failure, and any other code is retried. To
     /// postpone the job without using an attempt, write "retry-after: SECONDS" as the last line of standard error and
     /// exit with 75. A command that must stop gets SIGTERM, then SIGKILL. See docs/guides/commands.md.
-    #[arg(long, value_name = "COMMAND", value_parser = command, group = "work", conflicts_with = "headers")]
+    #[arg(long, value_name = "COMMAND", value_parser = parse_command, group = "work", conflicts_with = "headers")]
     pub exec: Option<String>,
     /// POST the payload of each trigger to this URL, as application/json if it is JSON. 2xx is success. No response,
     /// 5xx, 401, 403, 404, 405, 407, 408, 413, 415, 421, 422 and 425 are retried. So are 429, and 409 with Retry-After,
@@ -63,11 +63,11 @@ pub struct RunOptions {
     pub concurrency: usize,
     /// Let a handler run for this many seconds from its start, by extending its lease. Without it, --exec and --http
     /// may run for the topic's maximum run time if it has one, and otherwise for its lease.
-    #[arg(long, value_parser = seconds, value_name = "SECONDS")]
+    #[arg(long, value_parser = parse_seconds, value_name = "SECONDS")]
     pub extend_leases: Option<u64>,
     /// How many seconds a shutdown waits for running jobs. It then stops them, and they are delivered again without
     /// using an attempt. With "auto", each of them gets its whole time.
-    #[arg(long, default_value = "auto", value_parser = drain_timeout, value_name = "SECONDS")]
+    #[arg(long, default_value = "auto", value_parser = parse_drain_timeout, value_name = "SECONDS")]
     pub drain_timeout: u64,
 }
 
@@ -154,20 +154,20 @@ impl WorkerOptions {
 }
 
 /// Rejects an empty command, as from an unset shell variable. It would complete every job.
-fn command(text: &str) -> Result<String, &'static str> {
+fn parse_command(text: &str) -> Result<String, &'static str> {
     if text.trim().is_empty() { Err("expected a command") } else { Ok(text.to_owned()) }
 }
 
-fn drain_timeout(text: &str) -> Result<u64, &'static str> {
+fn parse_drain_timeout(text: &str) -> Result<u64, &'static str> {
     if text == "auto" {
         Ok(DRAIN_AUTO)
     } else {
-        seconds(text).map_err(|_| "expected whole seconds, such as 90 or 1m30s, or auto")
+        parse_seconds(text).map_err(|_| "expected whole seconds, such as 90 or 1m30s, or auto")
     }
 }
 
 /// Parses a bare number of seconds, or a duration with units that comes to whole seconds.
-fn seconds(text: &str) -> Result<u64, &'static str> {
+fn parse_seconds(text: &str) -> Result<u64, &'static str> {
     let duration = input::duration::parse(text).filter(|duration| duration.subsec_nanos() == 0);
     let seconds = duration.map(|duration| duration.as_secs()).or_else(|| text.parse().ok());
     seconds.ok_or("expected whole seconds, such as 90 or 1m30s")

@@ -4,7 +4,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
 use super::RunOptions;
-use crate::handlers::Statuses;
+use crate::handlers::ErrorStatusSet;
 
 /// All flags of `bosingak-executor` that concern its work: [`RunOptions`], and the flags that were added later.
 #[derive(Clone, Debug, clap::Args)]
@@ -18,7 +18,7 @@ pub struct WorkerOptions {
     pub run: RunOptions,
     /// With --http: also retry these statuses, such as 409,410 or 409-412 or 4xx; can be repeated.
     #[arg(long, value_name = "STATUS", num_args = 1.., requires = "http", conflicts_with_all = ["exec", "gift"])]
-    pub(super) retry_status: Vec<Statuses>,
+    pub(super) retry_status: Vec<ErrorStatusSet>,
     /// Store the standard output of --exec, or the response body of --http, as the trigger's output. More than 64 KiB
     /// is a permanent failure.
     #[arg(long, conflicts_with = "gift")]

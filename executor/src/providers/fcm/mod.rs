@@ -39,7 +39,7 @@ use token::{ServiceAccount, TokenCache, TokenError};
 /// The size limit of a notification and its data together.
 const PAYLOAD_BYTES_MAX: usize = 4_096;
 /// How long to wait after 429 without Retry-After, as the provider's documentation asks.
-const QUOTA_WAIT: Duration = Duration::from_secs(60);
+const DEFAULT_WAIT_AFTER_429: Duration = Duration::from_secs(60);
 /// The shortest wait before any failed request is retried.
 pub(crate) const RETRY_WAIT_MIN: Duration = Duration::from_secs(10);
 
@@ -89,25 +89,25 @@ impl Fcm {
             Ok(body) => body.to_string(),
             Err(invalid) => return invalid.into(),
         };
-        let token = match self.0.tokens.get_or_fetch().await {
+        let oauth_token = match self.0.tokens.get_or_fetch().await {
             Ok(token) => token,
             Err(TokenError::Refused { code, message }) => return SendOutcome::Rejected { code, message },
-            Err(TokenError::Later { after, error }) => return SendOutcome::Later { after, error },
+            Err(TokenError::Unavailable { after, error }) => return SendOutcome::Later { after, error },
         };
         let endpoint = &self.0.endpoint;
         let request = endpoint.post(&["v1", "projects", &self.0.project_id, "messages:send"]);
-        let request = request.bearer_auth(token.as_str()).header("content-type", "application/json");
+        let request = request.bearer_auth(oauth_token.as_str()).header("content-type", "application/json");
         match endpoint.send(request.body(body)).await {
             Ok(response) => {
                 let outcome = interpret_response(&response, &message.to);
                 if response.status == 401 {
                     // The token was revoked before it expired. The next attempt fetches a new one.
-                    self.0.tokens.invalidate(&token).await;
+                    self.0.tokens.invalidate(&oauth_token).await;
                 }
                 outcome
             }
             Err(NoResponse::NotReached(error)) => SendOutcome::Later { after: None, error },
-            Err(NoResponse::Unknown(error)) => SendOutcome::Unknown { error },
+            Err(NoResponse::MayHaveArrived(error)) => SendOutcome::Unknown { error },
         }
     }
 }
@@ -155,7 +155,7 @@ impl MessageProvider for Fcm {
 
 fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
     message.validate()?;
-    let token = message.to.as_device().ok_or_else(|| {
+    let device_token = message.to.as_device().ok_or_else(|| {
         InvalidMessage::new("to", format!("a registration token is expected, not {}", message.to.describe_kind()))
     })?;
     let tag = tag(&message.idempotency_key);
@@ -171,7 +171,7 @@ fn request_body(message: &Message) -> Result<Value, InvalidMessage> {
         return Err(InvalidMessage::new("body", expected));
     }
     let mut body = json!({ "message": {
-        "token": token,
+        "token": device_token,
         "notification": notification,
         "data": data,
         "android": { "priority": "HIGH", "notification": { "tag": tag } },
@@ -214,8 +214,8 @@ fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
     let after = response.retry_after;
     if (200..300).contains(&status) {
         let body: Option<Value> = serde_json::from_slice(&response.body).ok();
-        let name = body.as_ref().and_then(|body| body["name"].as_str()).filter(|name| !name.is_empty());
-        return match name {
+        let message_id = body.as_ref().and_then(|body| body["name"].as_str()).filter(|name| !name.is_empty());
+        return match message_id {
             Some(name) => SendOutcome::Accepted { provider_id: name.to_owned() },
             None => SendOutcome::Unknown { error: format!("HTTP {status} without a message id") },
         };
@@ -230,7 +230,7 @@ fn interpret_response(response: &HttpResponse, to: &Address) -> SendOutcome {
     let rejected = |code: &str| SendOutcome::Rejected { code: code.to_owned(), message: text.clone() };
     match (status, error_detail.code()) {
         (404, Some("UNREGISTERED")) => SendOutcome::Unregistered,
-        (429, _) => SendOutcome::throttled(after.or(Some(QUOTA_WAIT)), error),
+        (429, _) => SendOutcome::throttled(after.or(Some(DEFAULT_WAIT_AFTER_429)), error),
         (408 | 425, _) => SendOutcome::Later { after, error },
         (503, Some("UNAVAILABLE")) => SendOutcome::Later { after, error },
         // The APNs certificate or the web push key is invalid, so a new token would not help.
@@ -301,7 +301,7 @@ mod tests {
             (401, None, error("UNAUTHENTICATED", "THIRD_PARTY_AUTH_ERROR"), rejected("THIRD_PARTY_AUTH_ERROR")),
             (401, None, r#"{"error":{"status":"UNAUTHENTICATED"}}"#.into(), later(None)),
             (429, seven, error("RESOURCE_EXHAUSTED", "QUOTA_EXCEEDED"), later(seven)),
-            (429, None, error("RESOURCE_EXHAUSTED", "QUOTA_EXCEEDED"), later(Some(QUOTA_WAIT))),
+            (429, None, error("RESOURCE_EXHAUSTED", "QUOTA_EXCEEDED"), later(Some(DEFAULT_WAIT_AFTER_429))),
             (503, seven, error("UNAVAILABLE", "UNAVAILABLE"), later(seven)),
             (503, seven, "<html>".into(), unknown()),
             (500, None, error("INTERNAL", "INTERNAL"), unknown()),

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use crate::providers::Error;
 use crate::providers::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
-use crate::providers::throttling::mark_throttled;
+use crate::providers::throttling::with_throttled_prefix;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/firebase.messaging";
 const GRANT_TYPE: &str = "urn:ietf:params:oauth:grant-type:jwt-bearer";
@@ -119,7 +119,7 @@ pub(super) enum TokenError {
     /// The account or its key was rejected.
     Refused { code: String, message: String },
     /// The token service is unreachable or temporarily unavailable.
-    Later { after: Option<Duration>, error: String },
+    Unavailable { after: Option<Duration>, error: String },
 }
 
 /// A cache of the current token. One call fetches a new token while the others wait.
@@ -174,7 +174,7 @@ impl TokenCache {
     }
 
     async fn fetch(&self) -> Result<(Token, Duration), TokenError> {
-        let later = |error| TokenError::Later { after: None, error };
+        let later = |error| TokenError::Unavailable { after: None, error };
         let assertion = self.account.sign_assertion(SystemTime::now()).map_err(later)?;
         // Only the colons in these two values need form encoding.
         let body = format!("grant_type={}&assertion={assertion}", GRANT_TYPE.replace(':', "%3A"));
@@ -183,7 +183,9 @@ impl TokenCache {
         match self.endpoint.send(request.body(body)).await {
             Ok(response) => interpret_response(&response),
             // Fetching a token twice is harmless, so an unknown outcome is simply retried.
-            Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(later(format!("no token: {error}"))),
+            Err(NoResponse::NotReached(error) | NoResponse::MayHaveArrived(error)) => {
+                Err(later(format!("no token: {error}")))
+            }
         }
     }
 }
@@ -214,11 +216,11 @@ fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), Toke
             code: parsed.error.unwrap_or_else(|| format!("HTTP {status}")),
             message: format!("no token: {}", parsed.error_description.as_deref().unwrap_or("refused")),
         }),
-        429 => Err(TokenError::Later {
-            after: retry_after.or(Some(super::QUOTA_WAIT)),
-            error: mark_throttled(format!("no token: HTTP {status}")),
+        429 => Err(TokenError::Unavailable {
+            after: retry_after.or(Some(super::DEFAULT_WAIT_AFTER_429)),
+            error: with_throttled_prefix(format!("no token: HTTP {status}")),
         }),
-        _ => Err(TokenError::Later { after: *retry_after, error: format!("no token: HTTP {status}") }),
+        _ => Err(TokenError::Unavailable { after: *retry_after, error: format!("no token: HTTP {status}") }),
     }
 }
 
@@ -239,7 +241,7 @@ mod tests {
         assert!(matches!(refused, Err(TokenError::Refused { code, .. }) if code == "invalid_grant"));
         for (status, body) in [(200, "{}"), (200, r#"{"access_token":"a\nb"}"#), (500, ""), (429, ""), (404, "<html>")]
         {
-            assert!(matches!(interpret_response(status, body), Err(TokenError::Later { .. })), "{status} {body}");
+            assert!(matches!(interpret_response(status, body), Err(TokenError::Unavailable { .. })), "{status} {body}");
         }
     }
 

@@ -41,7 +41,7 @@ use super::address::Address;
 use super::message::{Channel, FindOutcome, Idempotency, InvalidMessage, Message, MessageProvider, SendOutcome};
 use super::{Error, Secret};
 use content::FormattedEmail;
-use session::{ACCOUNT_REJECTED, SessionError, SessionStage, failure_outcome};
+use session::{ACCOUNT_REJECTED_CODE, SessionError, SessionStage, failure_outcome};
 
 /// The timeout that RFC 5321 gives each command (4.5.3.2.2, 4.5.3.2.3). Here it covers all commands together.
 const COMMAND_TIMEOUT_MAX: Duration = Duration::from_secs(300);
@@ -239,7 +239,7 @@ impl MessageProvider for Smtp {
     }
 
     fn is_about_account(&self, code: &str) -> bool {
-        code == ACCOUNT_REJECTED
+        code == ACCOUNT_REJECTED_CODE
     }
 }
 
@@ -277,7 +277,7 @@ impl Relay {
         connection.command(Mail::new(Some(self.sender.email.clone()), vec![])).await?;
         *stage = SessionStage::Recipient;
         connection.command(Rcpt::new(content.to.clone(), vec![])).await?;
-        *stage = SessionStage::Data;
+        *stage = SessionStage::DataCommand;
         connection.command(Data).await?;
         Ok(connection)
     }

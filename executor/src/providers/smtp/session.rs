@@ -17,7 +17,7 @@ const GREYLIST_RETRY_AFTER: Duration = Duration::from_secs(300);
 const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.
-pub(super) const ACCOUNT_REJECTED: &str = "not_admitted";
+pub(super) const ACCOUNT_REJECTED_CODE: &str = "not_admitted";
 
 /// The step that a session has reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) enum SessionStage {
     LogIn,
     Sender,
     Recipient,
-    Data,
+    DataCommand,
     Content,
 }
 
@@ -37,7 +37,7 @@ impl SessionStage {
             SessionStage::LogIn => "logging in",
             SessionStage::Sender => "naming the sender",
             SessionStage::Recipient => "naming the recipient",
-            SessionStage::Data => "announcing the content",
+            SessionStage::DataCommand => "announcing the content",
             SessionStage::Content => "sending the content",
         }
     }
@@ -81,7 +81,7 @@ pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcom
     let text = sanitize_provider_text(&text, to);
     match code {
         Some(code @ 500..=599) if !is_about_message(stage, code, &text) => SendOutcome::Rejected {
-            code: ACCOUNT_REJECTED.to_owned(),
+            code: ACCOUNT_REJECTED_CODE.to_owned(),
             message: format!("{}: {code} {text}", stage.name()),
         },
         Some(500..=599) if stage == SessionStage::Recipient && is_unknown_mailbox(&text) => SendOutcome::Unregistered,
@@ -154,7 +154,7 @@ fn is_unknown_mailbox(text: &str) -> bool {
 /// 4.7.x. They use the same replies for a full mailbox (4.2.2) and for their own problems (4.3.x), so those are
 /// excluded.
 fn is_greylisted(stage: SessionStage, code: u16, text: &str) -> bool {
-    let concerns_mailbox = matches!(stage, SessionStage::Recipient | SessionStage::Data | SessionStage::Content);
+    let concerns_mailbox = matches!(stage, SessionStage::Recipient | SessionStage::DataCommand | SessionStage::Content);
     concerns_mailbox && matches!(code, 450 | 451) && !text.starts_with("4.2.2") && !text.starts_with("4.3.")
 }
 
@@ -172,10 +172,10 @@ mod tests {
         let unknown = || SendOutcome::Unknown { error: String::new() };
         for (stage, code, text, expected) in [
             (SessionStage::Connect, None, "refused", later()),
-            (SessionStage::Connect, Some(554), "no service", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Connect, Some(554), "no service", rejected(ACCOUNT_REJECTED_CODE)),
             (SessionStage::Connect, Some(421), "busy", later()),
-            (SessionStage::LogIn, Some(535), "5.7.8 wrong password", rejected(ACCOUNT_REJECTED)),
-            (SessionStage::Sender, Some(553), "5.7.1 not yours", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::LogIn, Some(535), "5.7.8 wrong password", rejected(ACCOUNT_REJECTED_CODE)),
+            (SessionStage::Sender, Some(553), "5.7.1 not yours", rejected(ACCOUNT_REJECTED_CODE)),
             (SessionStage::Sender, Some(452), "4.3.1 full", later()),
             (SessionStage::Recipient, Some(450), "4.2.0 greylisted", greylisted()),
             (SessionStage::Content, Some(451), "4.7.1 please come back", greylisted()),
@@ -184,36 +184,41 @@ mod tests {
             (SessionStage::Recipient, Some(452), "4.2.2 full", later()),
             (SessionStage::Sender, Some(450), "4.7.1 too many", later()),
             (SessionStage::Recipient, Some(550), "5.1.1 <kim@example.com> unknown", SendOutcome::Unregistered),
-            (SessionStage::Recipient, Some(550), "5.7.1 relaying denied", rejected(ACCOUNT_REJECTED)),
-            (SessionStage::Recipient, Some(550), "relay not permitted", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Recipient, Some(550), "5.7.1 relaying denied", rejected(ACCOUNT_REJECTED_CODE)),
+            (SessionStage::Recipient, Some(550), "relay not permitted", rejected(ACCOUNT_REJECTED_CODE)),
             (
                 SessionStage::Recipient,
                 Some(554),
                 "5.7.1 Recipient address rejected: Access denied",
-                rejected(ACCOUNT_REJECTED),
+                rejected(ACCOUNT_REJECTED_CODE),
             ),
             (
                 SessionStage::Recipient,
                 Some(550),
                 "5.1.1 Sender address rejected: User unknown",
-                rejected(ACCOUNT_REJECTED),
+                rejected(ACCOUNT_REJECTED_CODE),
             ),
-            (SessionStage::Recipient, Some(530), "log in first", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Recipient, Some(530), "log in first", rejected(ACCOUNT_REJECTED_CODE)),
             (SessionStage::Recipient, Some(550), "5.1.1 unknown in relay recipient table", SendOutcome::Unregistered),
             (SessionStage::Recipient, Some(550), "no such user", rejected("550")),
             (SessionStage::Recipient, Some(552), "5.2.2 mailbox full", rejected("552")),
-            (SessionStage::Data, Some(550), "5.4.5 Daily user sending quota exceeded", rejected(ACCOUNT_REJECTED)),
+            (
+                SessionStage::DataCommand,
+                Some(550),
+                "5.4.5 Daily user sending quota exceeded",
+                rejected(ACCOUNT_REJECTED_CODE),
+            ),
             (
                 SessionStage::Content,
                 Some(554),
                 "Message rejected: Email address is not verified",
-                rejected(ACCOUNT_REJECTED),
+                rejected(ACCOUNT_REJECTED_CODE),
             ),
-            (SessionStage::Content, Some(554), "5.2.2 Submission quota exceeded", rejected(ACCOUNT_REJECTED)),
+            (SessionStage::Content, Some(554), "5.2.2 Submission quota exceeded", rejected(ACCOUNT_REJECTED_CODE)),
             (SessionStage::Content, Some(554), "5.6.0 malformed header", rejected("554")),
             (SessionStage::Content, Some(454), "Throttling failure", throttled()),
             (SessionStage::Recipient, None, "reset", later()),
-            (SessionStage::Data, None, "reset", later()),
+            (SessionStage::DataCommand, None, "reset", later()),
             (SessionStage::Content, Some(552), "5.3.4 too big", rejected("552")),
             (SessionStage::Content, Some(550), "5.1.1 odd place", rejected("550")),
             (SessionStage::Content, Some(451), "4.3.0 try again", later()),

@@ -17,7 +17,7 @@ use crate::providers::batching::{Batcher, QueuedItem};
 /// of them is unknown.
 pub(super) const BATCH_MAX: usize = 500;
 /// The number of messages in flight that fills every call at the default rate limit, if a message takes 250 ms.
-pub(super) const CONCURRENCY: usize = 2_048;
+pub(super) const MESSAGES_IN_FLIGHT: usize = 2_048;
 
 /// The outcome of a message is `None` if it expired unsent.
 type Batch = Vec<QueuedItem<PreparedMessage, Option<SendOutcome>>>;
@@ -30,7 +30,7 @@ pub(super) type SendQueue = Batcher<PreparedMessage, Option<SendOutcome>>;
 pub(super) struct PreparedMessage {
     pub(super) body: MessageBody,
     /// The hash of the idempotency key, which identifies the message in responses and in the message list.
-    pub(super) tag: String,
+    pub(super) idempotency_key_hash: String,
     pub(super) to: Address,
     /// Whether SOLAPI itself sends a text message if this message fails after it was accepted.
     pub(super) fallback: Fallback,
@@ -77,7 +77,7 @@ impl Solapi {
             }
             let messages: Vec<&PreparedMessage> = part.iter().map(|queued| &queued.item).collect();
             let outcomes = match self.post_send_many(&messages).await {
-                Ok(response) if retries.should_retry(&response, &self.0.send_limiter) => {
+                Ok(response) if retries.back_off_if_retryable(&response, &self.0.send_limiter) => {
                     parts.push(part);
                     continue;
                 }
@@ -102,15 +102,15 @@ impl Solapi {
         // One recipient may get two gifts in the same batch.
         let body = SendManyRequest { messages, allow_duplicates: true, show_message_list: true };
         // `Later`: the messages were certainly not accepted. `after: None`: SOLAPI has asked for no particular delay.
-        let later = |error| SendOutcome::Later { after: None, error };
-        let authorization = self.new_authorization_header().map_err(later)?;
-        let body = serde_json::to_vec(&body).map_err(|error| later(error.to_string()))?;
+        let retry_later = |error| SendOutcome::Later { after: None, error };
+        let authorization = self.new_authorization_header().map_err(retry_later)?;
+        let body = serde_json::to_vec(&body).map_err(|error| retry_later(error.to_string()))?;
         let endpoint = &self.0.endpoint;
         let request = endpoint.post(&["messages", "v4", "send-many", "detail"]).header("authorization", authorization);
         let request = request.header("content-type", "application/json").body(body);
         endpoint.send(request).await.map_err(|error| match error {
             NoResponse::NotReached(error) => SendOutcome::Later { after: None, error },
-            NoResponse::Unknown(error) => SendOutcome::Unknown { error },
+            NoResponse::MayHaveArrived(error) => SendOutcome::Unknown { error },
         })
     }
 }

@@ -120,7 +120,7 @@ impl TagIndex {
     }
 
     /// Returns the messages of a search, or `None` if a further pass could change its outcome.
-    pub(super) fn lookup(&self, search: &TagSearch) -> Option<Vec<ListedMessage>> {
+    pub(super) fn lookup_if_conclusive(&self, search: &TagSearch) -> Option<Vec<ListedMessage>> {
         let found = search.tags.iter().filter_map(|tag| self.messages.get(tag)).flatten();
         let found: Vec<ListedMessage> =
             found.filter(|found| search.includes_kakao || !found.is_kakao).cloned().collect();
@@ -272,7 +272,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::outbound::rfc3339;
+    use crate::outbound::format_rfc3339;
 
     const DELAY_S: u64 = 15;
     const PAGE: usize = 3;
@@ -308,7 +308,9 @@ mod tests {
                 let fits =
                     created_s + late_s <= self.now_s && (pass.created_from..pass.created_until).contains(&created);
                 let fields = json!({ "bosingakTag": format!("{tag:x}") });
-                fits.then(|| (tag.to_string(), json!({ "dateCreated": rfc3339(created), "customFields": fields })))
+                fits.then(|| {
+                    (tag.to_string(), json!({ "dateCreated": format_rfc3339(created), "customFields": fields }))
+                })
             });
             let mut listed: Vec<_> = listed.take(PAGE + 1).collect();
             let next_key = (listed.len() > PAGE).then(|| listed.remove(PAGE).0);
@@ -319,7 +321,7 @@ mod tests {
         /// Reads a page a second until the index answers. Returns whether it found the message, and the pages read.
         fn search(&mut self, index: &mut TagIndex, wanted: &TagSearch) -> (bool, usize) {
             for pages in 0..1_000 {
-                if let Some(found) = index.lookup(wanted) {
+                if let Some(found) = index.lookup_if_conclusive(wanted) {
                     return (!found.is_empty(), pages);
                 }
                 let (now, wall) = self.at(self.now_s);

@@ -62,7 +62,7 @@ impl ThrottleRetries {
     /// Returns whether to repeat a call that got this response. After a 429 with a short delay, it pauses the rate
     /// limiter for that delay. After a longer delay it returns false: the cluster then retries the trigger, so that the
     /// wait occupies no handler.
-    pub(super) fn should_retry(&mut self, response: &HttpResponse, rate_limiter: &RateLimiter) -> bool {
+    pub(super) fn back_off_if_retryable(&mut self, response: &HttpResponse, rate_limiter: &RateLimiter) -> bool {
         let wait = response.retry_after.unwrap_or(WAIT_DEFAULT);
         if response.status != 429 || wait > WINDOW {
             return false;
@@ -88,7 +88,7 @@ mod tests {
                 (RateLimiter::new(Some(1_000)), ThrottleRetries::default(), Instant::now());
             let answer = HttpResponse { status, retry_after: asked_s.map(Duration::from_secs), body: Vec::new() };
             let mut count = 0;
-            while backoff.should_retry(&answer, &rate_limiter) {
+            while backoff.back_off_if_retryable(&answer, &rate_limiter) {
                 rate_limiter.acquire().await;
                 count += 1;
             }

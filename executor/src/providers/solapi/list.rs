@@ -14,7 +14,7 @@ use super::status::{DeliveryState, QUEUED, delivery_state_of, is_about_account, 
 use crate::providers::address::Address;
 use crate::providers::endpoint::HttpResponse;
 use crate::providers::message::sanitize_provider_text;
-use crate::providers::throttling::mark_throttled;
+use crate::providers::throttling::with_throttled_prefix;
 
 /// A [`tag`](crate::providers::message::tag), the hash of a message's idempotency key, as a number.
 pub(super) type Tag = u128;
@@ -27,7 +27,7 @@ pub(super) fn parse_tag(text: &str) -> Option<Tag> {
 /// A message in the list or in a delivery report.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(super) struct StoredMessage {
+pub(super) struct MessageJson {
     pub(super) message_id: Option<String>,
     #[serde(rename = "type")]
     kind: Option<String>,
@@ -40,7 +40,7 @@ pub(super) struct StoredMessage {
     group_id: Option<String>,
 }
 
-impl StoredMessage {
+impl MessageJson {
     pub(super) fn delivery_state(&self) -> DeliveryState {
         self.status_code.as_deref().map_or(DeliveryState::Pending, delivery_state_of)
     }
@@ -84,7 +84,7 @@ impl StoredMessage {
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Page {
-    message_list: BTreeMap<String, StoredMessage>,
+    message_list: BTreeMap<String, MessageJson>,
     /// The token of the next page.
     #[serde(default)]
     pub(super) next_key: Option<String>,
@@ -151,7 +151,7 @@ impl Page {
 
     /// Returns the latest time of creation on this page, by SOLAPI's clock.
     pub(super) fn newest_creation_time(&self) -> Option<SystemTime> {
-        self.message_list.values().filter_map(StoredMessage::created_at).max()
+        self.message_list.values().filter_map(MessageJson::created_at).max()
     }
 }
 
@@ -175,7 +175,7 @@ pub(super) fn parse_page(response: &HttpResponse, to: &Address) -> Result<Page, 
     if response.status != 200 {
         let text = sanitize_provider_text(&String::from_utf8_lossy(&response.body), to);
         let error = format!("HTTP {}: {text}", response.status);
-        return Err(if response.status == 429 { mark_throttled(error) } else { error });
+        return Err(if response.status == 429 { with_throttled_prefix(error) } else { error });
     }
     let mut page: Page =
         serde_json::from_slice(&response.body).map_err(|error| format!("unreadable message list: {error}"))?;
@@ -248,7 +248,7 @@ mod tests {
         let body =
             r#"{"messageList":{"M0":{"to":["0101","0102"]},"M1":{"to":[]},"M2":{"to":null},"M3":{"to":"0103"}}}"#;
         let page = parse_page(&http_response(200, None, body), &recipient()).expect("a page");
-        let numbers: Vec<_> = page.message_list.values().map(StoredMessage::recipient_number).collect();
+        let numbers: Vec<_> = page.message_list.values().map(MessageJson::recipient_number).collect();
         assert_eq!(numbers, [Some("0101"), None, None, Some("0103")]);
     }
 

@@ -68,7 +68,7 @@ use super::address::Address;
 use super::endpoint::{Endpoint, EndpointConfig, HttpResponse, NoResponse};
 use super::message::{InvalidMessage, Message, SendOutcome, tag};
 use super::{Error, Secret};
-use crate::outbound::rfc3339;
+use crate::outbound::format_rfc3339;
 use crate::providers::rate_limiter::RateLimiter;
 use batch::{BATCH_MAX, PreparedMessage, SendQueue};
 use body::MessageBody;
@@ -76,7 +76,7 @@ use limits::ThrottleRetries;
 use responses::Fallback;
 use search::GroupStatusCache;
 use search_queue::SearchQueue;
-use status_lookup::{IDS_MAX, StatusLookups};
+use status_lookup::{IDS_PER_LOOKUP_MAX, StatusLookups};
 
 pub use kakao::Kakao;
 pub use limits::Limits;
@@ -152,7 +152,7 @@ impl Solapi {
             api_secret: Secret::from_file("api_secret_file", &config.api_secret_file)?,
             sender,
             send_queue: SendQueue::with_rate_limiter(send_limiter.clone(), BATCH_MAX),
-            status_lookups: StatusLookups::with_rate_limiter(read_limiter.clone(), IDS_MAX),
+            status_lookups: StatusLookups::with_rate_limiter(read_limiter.clone(), IDS_PER_LOOKUP_MAX),
             search_queue: SearchQueue::new(config.endpoint.timeout + LISTING_DELAY),
             group_status_cache: GroupStatusCache::default(),
             send_limiter,
@@ -194,26 +194,33 @@ impl Solapi {
         };
         let tag = tag(&message.idempotency_key);
         body.set_tag(&tag);
-        self.send_batched(PreparedMessage { body, tag, to: message.to.clone(), fallback, deadline }).await
+        self.send_batched(PreparedMessage {
+            body,
+            idempotency_key_hash: tag,
+            to: message.to.clone(),
+            fallback,
+            deadline,
+        })
+        .await
     }
 
     /// Waits for the rate limit of reads, and reads a path below `/messages/v4`.
     async fn rate_limited_get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         self.0.read_limiter.acquire().await;
-        self.get_after_rate_limit(path, query).await
+        self.get_without_rate_limit_wait(path, query).await
     }
 
     /// Like `rate_limited_get`, for a caller that has already waited for the rate limit.
-    async fn get_after_rate_limit(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
+    async fn get_without_rate_limit_wait(&self, path: &[&str], query: &[(&str, &str)]) -> Result<HttpResponse, String> {
         let endpoint = &self.0.endpoint;
         let mut retries = ThrottleRetries::default();
         let path = [&["messages", "v4"][..], path].concat();
         loop {
             let request = endpoint.get(&path).query(query).header("authorization", self.new_authorization_header()?);
             let response = endpoint.send(request).await.map_err(|error| match error {
-                NoResponse::NotReached(reason) | NoResponse::Unknown(reason) => reason,
+                NoResponse::NotReached(reason) | NoResponse::MayHaveArrived(reason) => reason,
             })?;
-            if !retries.should_retry(&response, &self.0.read_limiter) {
+            if !retries.back_off_if_retryable(&response, &self.0.read_limiter) {
                 return Ok(response);
             }
             self.0.read_limiter.acquire().await;
@@ -224,7 +231,7 @@ impl Solapi {
     fn new_authorization_header(&self) -> Result<String, String> {
         let mut salt = [0; 16];
         SystemRandom::new().fill(&mut salt).map_err(|_| "the system has no random numbers".to_owned())?;
-        let date = rfc3339(SystemTime::now());
+        let date = format_rfc3339(SystemTime::now());
         Ok(authorization(&self.0.api_key, self.0.api_secret.expose(), &date, &hex::encode(salt)))
     }
 }

@@ -15,18 +15,18 @@ pub(super) struct PhoneNumber {
     /// The number without the country code. A Korean number has its leading 0.
     pub(super) national_number: String,
     /// The country code, or `None` for Korea, which is SOLAPI's default.
-    pub(super) country_code: Option<String>,
+    pub(super) foreign_country_code: Option<String>,
 }
 
 impl PhoneNumber {
     /// Returns `None` if the address is not a phone number.
     pub(super) fn from_address(address: &Address) -> Option<Self> {
         if let Some(to) = address.as_korean_phone() {
-            return Some(PhoneNumber { national_number: to, country_code: None });
+            return Some(PhoneNumber { national_number: to, foreign_country_code: None });
         }
         let digits = address.as_phone()?;
         let (country, to) = digits.split_at(country_code_length(digits));
-        Some(PhoneNumber { national_number: to.to_owned(), country_code: Some(country.to_owned()) })
+        Some(PhoneNumber { national_number: to.to_owned(), foreign_country_code: Some(country.to_owned()) })
     }
 }
 
@@ -65,7 +65,11 @@ mod tests {
             ("+971 50 123 4567", Some("971"), "501234567"),
         ] {
             let number = PhoneNumber::from_address(&Address::phone(text).expect(text)).expect("a number");
-            assert_eq!((number.country_code.as_deref(), number.national_number.as_str()), (country, to), "{text}");
+            assert_eq!(
+                (number.foreign_country_code.as_deref(), number.national_number.as_str()),
+                (country, to),
+                "{text}"
+            );
         }
         assert_eq!(PhoneNumber::from_address(&Address::operators()), None);
     }
@@ -76,7 +80,7 @@ mod tests {
             // A 0 after 82 is removed, which can make the number too short.
             let Ok(address) = Address::phone(&format!("+{digits}")) else { return Ok(()) };
             let number = PhoneNumber::from_address(&address).expect("a number");
-            match number.country_code {
+            match number.foreign_country_code {
                 Some(country) => prop_assert_eq!(format!("{country}{}", number.national_number), address.as_phone().expect("a number")),
                 None => prop_assert_eq!(Some(number.national_number), address.as_korean_phone()),
             }

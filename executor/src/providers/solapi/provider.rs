@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use futures::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::batch::CONCURRENCY;
+use super::batch::MESSAGES_IN_FLIGHT;
 use super::responses::Fallback;
 use super::{Kakao, Sms, status};
 use crate::providers::address::Address;
@@ -31,7 +31,7 @@ macro_rules! message_provider {
             }
 
             fn concurrency(&self) -> usize {
-                CONCURRENCY
+                MESSAGES_IN_FLIGHT
             }
 
             fn send<'a>(&'a self, message: &'a Message) -> BoxFuture<'a, SendOutcome> {
@@ -90,5 +90,5 @@ macro_rules! message_provider {
     };
 }
 
-message_provider!(Kakao, "solapi-kakao", Channel::Kakao, Fallback::Text);
+message_provider!(Kakao, "solapi-kakao", Channel::Kakao, Fallback::TextMessage);
 message_provider!(Sms, "solapi-sms", Channel::Sms, Fallback::None);

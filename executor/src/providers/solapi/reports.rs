@@ -1,7 +1,7 @@
 //! Parses the delivery reports that SOLAPI, a provider of KakaoTalk and text messages, posts to a webhook. No input
 //! causes a panic.
 
-use super::list::StoredMessage;
+use super::list::MessageJson;
 
 /// A delivery report, which SOLAPI posts to the webhook that the account has set for message reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,12 +24,12 @@ pub struct Report {
 /// The same report may arrive more than once, and before the response to the send. It is not authenticated, so confirm
 /// it with [`query`](crate::providers::message::MessageProvider::query) before you act on it.
 pub fn parse_reports(body: &[u8]) -> Result<Vec<Report>, String> {
-    let messages: Vec<StoredMessage> =
+    let messages: Vec<MessageJson> =
         serde_json::from_slice(body).map_err(|error| format!("an array of messages is expected: {error}"))?;
     messages.into_iter().map(to_report).collect()
 }
 
-fn to_report(message: StoredMessage) -> Result<Report, String> {
+fn to_report(message: MessageJson) -> Result<Report, String> {
     let tag = message.custom_fields.as_ref().and_then(|fields| fields.get(super::TAG_FIELD));
     let tag = tag.and_then(|tag| tag.as_str()).map(str::to_owned);
     let delivered = message.delivery_state().delivered().filter(|_| !message.falls_back_to_text());

@@ -31,7 +31,7 @@ struct ErrorBody {
 pub(super) enum Fallback {
     None,
     /// It sends a text message.
-    Text,
+    TextMessage,
 }
 
 fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
@@ -84,7 +84,7 @@ fn status_outcome(
 ) -> SendOutcome {
     match delivery_state_of(code) {
         // SOLAPI sends a text message instead, and a query will find it.
-        DeliveryState::Failed if fallback == Fallback::Text && was_accepted(code) => {
+        DeliveryState::Failed if fallback == Fallback::TextMessage && was_accepted(code) => {
             SendOutcome::Unknown { error: format!("{code}: {text}") }
         }
         DeliveryState::Failed if is_server_error(code) => {
@@ -153,7 +153,7 @@ pub(super) fn batch_outcomes(response: &HttpResponse, messages: &[&PreparedMessa
     let accepted = by_tag(&parsed.message_list);
     let rejected = by_tag(&parsed.failed_message_list);
     let outcome = |message: &PreparedMessage| {
-        let tag = message.tag.as_str();
+        let tag = message.idempotency_key_hash.as_str();
         let reported = rejected.get(tag).or_else(|| accepted.get(tag)).copied();
         let reported = reported.or_else(|| parsed.rejected_without_tag(message, messages));
         let is_queued = reported.is_none_or(|result| result.status_code.as_deref() == Some(QUEUED));
@@ -197,7 +197,7 @@ mod tests {
 
     fn ready(tag: &str, number: &str, fallback: Fallback) -> PreparedMessage {
         let body = MessageBody { to: number.to_owned(), ..MessageBody::default() };
-        PreparedMessage { body, tag: tag.to_owned(), to: recipient(), fallback, deadline: None }
+        PreparedMessage { body, idempotency_key_hash: tag.to_owned(), to: recipient(), fallback, deadline: None }
     }
 
     /// Judges the response to a call with one message, whose tag is "a".
@@ -275,7 +275,7 @@ mod tests {
             ("2230", "unknown"),
             ("3104", "unknown"),
         ] {
-            let outcome = judge_one(&http_response(200, None, &taken(code)), Fallback::Text);
+            let outcome = judge_one(&http_response(200, None, &taken(code)), Fallback::TextMessage);
             assert_eq!(word(&outcome), expected, "{code}");
         }
     }
@@ -292,7 +292,7 @@ mod tests {
             ready("d", "4", none),
             ready("e", "5", none),
             ready("f", "5", none),
-            ready("g", "6", Fallback::Text),
+            ready("g", "6", Fallback::TextMessage),
         ];
         let body = r#"{
             "failedMessageList": [
@@ -321,7 +321,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_response_panics_or_is_accepted_without_an_id(status in 0u16..1_000, body in "\\PC{0,80}") {
-            let outcome = judge_one(&http_response(status, None, &body), Fallback::Text);
+            let outcome = judge_one(&http_response(status, None, &body), Fallback::TextMessage);
             prop_assert!(!matches!(outcome, SendOutcome::Accepted { .. }), "{:?}", outcome);
             let _ = parse_reports(body.as_bytes());
             let _ = parse_page(&http_response(status, None, &body), &recipient());

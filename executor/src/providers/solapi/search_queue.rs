@@ -19,9 +19,9 @@ use tokio::time::Instant;
 use super::Solapi;
 use super::index::{ListPass, TagIndex, TagSearch};
 use super::list::{self, ListedMessage, Page};
-use crate::outbound::rfc3339;
+use crate::outbound::format_rfc3339;
 use crate::providers::address::Address;
-use crate::providers::throttling::is_throttled;
+use crate::providers::throttling::is_throttling_error;
 
 /// The number of messages per page of the list.
 const PAGE_SIZE: &str = "500";
@@ -120,7 +120,7 @@ impl QueueState {
         }
         let due_times = self.waiting.iter().map(|waiter| waiter.search.listed_by);
         let due_soon: Vec<Instant> =
-            due_times.filter(|as_of| *as_of <= now.max(first_due + SEARCH_BATCHING_WINDOW)).collect();
+            due_times.filter(|listed_by| *listed_by <= now.max(first_due + SEARCH_BATCHING_WINDOW)).collect();
         let by_number = match self.index.current_pass().map(|pass| pass.pages_read) {
             _ if due_soon.len() <= FEW_SEARCHES && self.may_read_by_number(now) => true,
             Some(pages) => pages >= due_soon.len() && self.pages_since_number_read >= PAGES_BETWEEN_NUMBER_READS,
@@ -141,7 +141,7 @@ impl QueueState {
 
     fn answer_from_index(&mut self) {
         for waiter in std::mem::take(&mut self.waiting) {
-            match self.index.lookup(&waiter.search) {
+            match self.index.lookup_if_conclusive(&waiter.search) {
                 Some(found) => waiter.reply.send(Ok(found)).unwrap_or(()),
                 None if waiter.reply.is_closed() => {}
                 None => self.waiting.push(waiter),
@@ -195,7 +195,7 @@ impl Solapi {
         let (reply, result) = oneshot::channel();
         let had_search_task = {
             let mut state = search_queue.state.lock();
-            if let Some(found) = state.index.lookup(&search) {
+            if let Some(found) = state.index.lookup_if_conclusive(&search) {
                 return Ok(found);
             }
             state.waiting.push(WaitingSearch { search, phone_number: number.to_owned(), to: to.clone(), reply });
@@ -222,7 +222,8 @@ impl Solapi {
                 NextRead::ReadByNumber(waiters) => {
                     let index = self.read_by_number(&waiters).await;
                     for WaitingSearch { search, reply, .. } in waiters {
-                        let found = index.as_ref().map_err(Clone::clone).map(|index| index.lookup(&search));
+                        let found =
+                            index.as_ref().map_err(Clone::clone).map(|index| index.lookup_if_conclusive(&search));
                         // A complete pass answers every search for which it began.
                         let _ = reply.send(found.and_then(|found| found.ok_or("the list is incomplete".to_owned())));
                     }
@@ -238,7 +239,7 @@ impl Solapi {
     async fn fetch_page_with_retries(&self, pass: &ListPass) -> Result<Page, String> {
         for _ in 1..PAGE_TRIES_MAX {
             match self.fetch_page(pass, None).await {
-                Err(reason) if !is_throttled(&reason) => {}
+                Err(reason) if !is_throttling_error(&reason) => {}
                 page => return page,
             }
         }
@@ -254,7 +255,7 @@ impl Solapi {
         index.begin_pass(&searches, from, Instant::now(), wall_time);
         index.keep_only_tags_of(searches.iter().copied());
         while let Some(pass) = index.current_pass()
-            && searches.iter().any(|search| index.lookup(search).is_none())
+            && searches.iter().any(|search| index.lookup_if_conclusive(search).is_none())
         {
             let page = self.fetch_page(pass, waiters.first()).await?;
             index.add_page(&page, Instant::now(), std::iter::empty())?;
@@ -264,8 +265,8 @@ impl Solapi {
 
     /// Reads the next page of a pass, with all messages or with those to the number of one search.
     async fn fetch_page(&self, pass: &ListPass, recipient_filter: Option<&WaitingSearch>) -> Result<Page, String> {
-        let from = rfc3339(pass.created_from);
-        let until = rfc3339(pass.created_until);
+        let from = format_rfc3339(pass.created_from);
+        let until = format_rfc3339(pass.created_until);
         let mut query = vec![("dateType", "CREATED"), ("startDate", &from), ("endDate", &until), ("limit", PAGE_SIZE)];
         query.extend(recipient_filter.map(|waiter| ("to", waiter.phone_number.as_str())));
         query.extend(pass.next_page_key.as_deref().map(|key| ("startKey", key)));

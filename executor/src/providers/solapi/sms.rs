@@ -26,7 +26,7 @@ impl Sms {
         let number = PhoneNumber::from_address(&message.to).ok_or_else(|| {
             InvalidMessage::new("to", format!("a phone number is expected, not {}", message.to.describe_kind()))
         })?;
-        let title = charset::transliterate(&message.title);
+        let title = charset::to_carrier_charset(&message.title);
         let body = transliterated_body(message);
         let text = match &message.link {
             Some(link) => format!("{body}\n{}", link.url),
@@ -35,7 +35,7 @@ impl Sms {
         let from = self.account.0.sender.clone();
         let short_message = MessageBody {
             to: number.national_number,
-            country: number.country_code,
+            country: number.foreign_country_code,
             from,
             kind: "SMS",
             ..MessageBody::default()
@@ -48,7 +48,7 @@ impl Sms {
             return Ok(MessageBody { text: Some(shorten_for_abroad(&body, message.link.as_ref())?), ..short_message });
         }
         if bytes <= text::LMS_BYTES_MAX {
-            let subject = Some(text::longest_prefix(&title, text::SUBJECT_BYTES_MAX).to_owned());
+            let subject = Some(text::truncate_to_euc_kr_bytes(&title, text::SUBJECT_BYTES_MAX).to_owned());
             let subject = subject.filter(|subject| !subject.trim().is_empty());
             return Ok(MessageBody { kind: "LMS", subject, text: Some(text), ..short_message });
         }
@@ -60,7 +60,7 @@ impl Sms {
 
 /// Returns the body in supported characters. If nothing is left of it, returns the title or else a default text.
 fn transliterated_body(message: &Message) -> String {
-    let candidates = [charset::transliterate(&message.body), charset::transliterate(&message.title)];
+    let candidates = [charset::to_carrier_charset(&message.body), charset::to_carrier_charset(&message.title)];
     candidates.into_iter().find(|text| !text.trim().is_empty()).unwrap_or_else(|| {
         match message.language {
             Language::Korean => "새 메시지가 있어요",
@@ -81,7 +81,7 @@ fn shorten_for_abroad(body: &str, link: Option<&Link>) -> Result<String, Invalid
         max.checked_sub(link.url.len() + 1).filter(|body_bytes_max| *body_bytes_max >= 2).ok_or_else(|| {
             InvalidMessage::new("link.url", format!("at most {} bytes are expected outside Korea", max - 3))
         })?;
-    Ok(format!("{}\n{}", text::prefix_at_boundary(body, body_bytes_max), link.url))
+    Ok(format!("{}\n{}", text::truncate_at_sentence_or_word(body, body_bytes_max), link.url))
 }
 
 #[cfg(test)]

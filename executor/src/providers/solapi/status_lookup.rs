@@ -16,7 +16,7 @@ use crate::providers::batching::{Batcher, QueuedItem};
 use crate::providers::message::{DeliveryStatus, FindOutcome};
 
 /// The maximum number of message ids in one call. They are part of its URL.
-pub(super) const IDS_MAX: usize = 100;
+pub(super) const IDS_PER_LOOKUP_MAX: usize = 100;
 
 /// The message ids that wait for the next call.
 pub(super) type StatusLookups = Batcher<String, DeliveryStatus>;
@@ -39,7 +39,7 @@ impl Solapi {
         let ids: serde_json::Value = lookups.iter().map(|lookup| lookup.item.as_str()).collect();
         let ids = ids.to_string();
         let limit = lookups.len().to_string();
-        let response = self.get_after_rate_limit(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
+        let response = self.get_without_rate_limit_wait(&["list"], &[("messageIds", &ids), ("limit", &limit)]).await;
         // The address is a placeholder: this query contains no phone number that must be redacted from an error text.
         let page = response.and_then(|response| list::parse_page(&response, &Address::operators()));
         let mut replaced = Vec::new();

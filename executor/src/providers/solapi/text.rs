@@ -9,13 +9,13 @@ pub(super) const SUBJECT_BYTES_MAX: usize = 40;
 
 /// Returns the length of a text in EUC-KR, by which carriers distinguish short from long messages: one byte for an
 /// ASCII character, and two for any other. The text must already be
-/// [transliterated](crate::providers::charset::transliterate).
+/// [transliterated](crate::providers::charset::to_carrier_charset).
 pub(crate) fn euc_kr_length(text: &str) -> usize {
     text.chars().map(euc_kr_width).sum()
 }
 
 /// Returns the longest prefix that fits.
-pub(crate) fn longest_prefix(text: &str, bytes_max: usize) -> &str {
+pub(crate) fn truncate_to_euc_kr_bytes(text: &str, bytes_max: usize) -> &str {
     let mut bytes = 0;
     for (at, c) in text.char_indices() {
         bytes += euc_kr_width(c);
@@ -27,8 +27,8 @@ pub(crate) fn longest_prefix(text: &str, bytes_max: usize) -> &str {
 }
 
 /// Returns the longest prefix that fits and ends after a sentence, or else after a word, or else after a character.
-pub(super) fn prefix_at_boundary(text: &str, bytes_max: usize) -> &str {
-    let end_max = longest_prefix(text, bytes_max).len();
+pub(super) fn truncate_at_sentence_or_word(text: &str, bytes_max: usize) -> &str {
+    let end_max = truncate_to_euc_kr_bytes(text, bytes_max).len();
     if end_max == text.len() {
         return text;
     }
@@ -55,10 +55,10 @@ mod tests {
 
     #[test]
     fn no_character_is_cut_in_half() {
-        assert_eq!(longest_prefix("선물이", 5), "선물");
-        assert_eq!(longest_prefix("선물이", 6), "선물이");
-        assert_eq!(longest_prefix("a선물", 2), "a");
-        assert_eq!(longest_prefix("선", 1), "");
+        assert_eq!(truncate_to_euc_kr_bytes("선물이", 5), "선물");
+        assert_eq!(truncate_to_euc_kr_bytes("선물이", 6), "선물이");
+        assert_eq!(truncate_to_euc_kr_bytes("a선물", 2), "a");
+        assert_eq!(truncate_to_euc_kr_bytes("선", 1), "");
     }
 
     #[test]
@@ -72,9 +72,9 @@ mod tests {
             (14, "[Bosingak] Kim"),
             (4, "[Bos"),
         ] {
-            assert_eq!(prefix_at_boundary(text, bytes_max), expected, "{bytes_max}");
+            assert_eq!(truncate_at_sentence_or_word(text, bytes_max), expected, "{bytes_max}");
         }
-        assert_eq!(prefix_at_boundary("선물 도착", 7), "선물");
-        assert_eq!(prefix_at_boundary("", 7), "");
+        assert_eq!(truncate_at_sentence_or_word("선물 도착", 7), "선물");
+        assert_eq!(truncate_at_sentence_or_word("", 7), "");
     }
 }

@@ -3,7 +3,7 @@
 //! The codes come from <https://docs.tosspayments.com/reference/error-codes> (confirm, query, cancel) and, for the two
 //! about idempotency keys, from <https://docs.tosspayments.com/reference/using-api/authorization>. The HTTP status is
 //! not enough: `PROVIDER_ERROR` is a 400 and may have moved money, while `REFUND_REJECTED` is a 400 and has not.
-//! [`UnlistedError`] classifies the codes that are in no table.
+//! [`HttpStatusMeaning`] classifies the codes that are in no table.
 
 /// The meaning of an error code for a confirmation, the call that captures a payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(super) enum CancelCode {
 
 /// The meaning of a response without a listed code, by its HTTP status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum UnlistedError {
+pub(super) enum HttpStatusMeaning {
     /// 429: the provider or a proxy rejected the request before it had any effect.
     Throttled,
     /// 4xx with a code that this adapter does not know.
@@ -43,18 +43,18 @@ pub(super) enum UnlistedError {
     Unknown,
 }
 
-pub(super) fn classify_unlisted(status: u16, has_code: bool) -> UnlistedError {
+pub(super) fn classify_by_http_status(status: u16, has_code: bool) -> HttpStatusMeaning {
     match status {
-        429 => UnlistedError::Throttled,
-        400..=499 if has_code => UnlistedError::UnknownCode,
-        _ => UnlistedError::Unknown,
+        429 => HttpStatusMeaning::Throttled,
+        400..=499 if has_code => HttpStatusMeaning::UnknownCode,
+        _ => HttpStatusMeaning::Unknown,
     }
 }
 
 /// Returns whether an error code is about the merchant's settings (key, terminal or contract). Every call then fails
 /// until an operator fixes them, so it deserves an alert.
 pub fn is_configuration(code: &str) -> bool {
-    MERCHANT_SETTINGS.contains(&code)
+    MERCHANT_SETTINGS_ERRORS.contains(&code)
 }
 
 pub(super) fn classify_confirm(code: &str) -> Option<ConfirmCode> {
@@ -62,7 +62,7 @@ pub(super) fn classify_confirm(code: &str) -> Option<ConfirmCode> {
         code,
         &[
             // The customer's card is not at fault: the payment can be captured once the settings are fixed.
-            (&MERCHANT_SETTINGS, ConfirmCode::RetryLater),
+            (&MERCHANT_SETTINGS_ERRORS, ConfirmCode::RetryLater),
             (&CONFIRM_DECLINED, ConfirmCode::Declined),
             (&CONFIRM_LATER, ConfirmCode::RetryLater),
             (&CONFIRM_UNKNOWN, ConfirmCode::Unknown),
@@ -78,7 +78,7 @@ pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
             (&CANCEL_DONE, CancelCode::AlreadyDone),
             (&CANCEL_REFUSED, CancelCode::Refused),
             // The customer is owed the money even if the settings are wrong, so the refund is retried.
-            (&MERCHANT_SETTINGS, CancelCode::RetryLater),
+            (&MERCHANT_SETTINGS_ERRORS, CancelCode::RetryLater),
             (&CANCEL_LATER, CancelCode::RetryLater),
             (&CANCEL_UNKNOWN, CancelCode::Unknown),
         ],
@@ -101,7 +101,7 @@ fn find<T: Copy>(code: &str, tables: &[(&[&str], T)]) -> Option<T> {
     tables.iter().find(|(codes, _)| codes.contains(&code)).map(|(_, meaning)| *meaning)
 }
 
-const MERCHANT_SETTINGS: [&str; 7] = [
+const MERCHANT_SETTINGS_ERRORS: [&str; 7] = [
     "INVALID_API_KEY",
     "UNAUTHORIZED_KEY",
     "INCORRECT_BASIC_AUTH_FORMAT",
@@ -232,8 +232,9 @@ mod tests {
     #[test]
     fn every_code_means_one_thing() {
         let confirm: [&[&str]; 5] =
-            [&MERCHANT_SETTINGS, &CONFIRM_DECLINED, &CONFIRM_LATER, &CONFIRM_UNKNOWN, &CONFIRM_PROCESSED];
-        let cancel: [&[&str]; 5] = [&MERCHANT_SETTINGS, &CANCEL_DONE, &CANCEL_REFUSED, &CANCEL_LATER, &CANCEL_UNKNOWN];
+            [&MERCHANT_SETTINGS_ERRORS, &CONFIRM_DECLINED, &CONFIRM_LATER, &CONFIRM_UNKNOWN, &CONFIRM_PROCESSED];
+        let cancel: [&[&str]; 5] =
+            [&MERCHANT_SETTINGS_ERRORS, &CANCEL_DONE, &CANCEL_REFUSED, &CANCEL_LATER, &CANCEL_UNKNOWN];
         for tables in [&confirm[..], &cancel[..]] {
             let mut seen = HashSet::new();
             for code in tables.iter().copied().flatten() {
@@ -256,11 +257,11 @@ mod tests {
 
     #[test]
     fn unknown_codes_are_classified_by_status() {
-        assert_eq!(classify_unlisted(400, true), UnlistedError::UnknownCode);
-        assert_eq!(classify_unlisted(400, false), UnlistedError::Unknown);
-        assert_eq!(classify_unlisted(429, false), UnlistedError::Throttled);
+        assert_eq!(classify_by_http_status(400, true), HttpStatusMeaning::UnknownCode);
+        assert_eq!(classify_by_http_status(400, false), HttpStatusMeaning::Unknown);
+        assert_eq!(classify_by_http_status(429, false), HttpStatusMeaning::Throttled);
         for status in [100, 204, 302, 500, 503, 600] {
-            assert_eq!(classify_unlisted(status, true), UnlistedError::Unknown, "{status}");
+            assert_eq!(classify_by_http_status(status, true), HttpStatusMeaning::Unknown, "{status}");
         }
     }
 }

@@ -43,7 +43,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use serde_json::{Value, json};
 
 pub use self::codes::is_configuration;
-use self::responses::NextStep;
+use self::responses::OutcomeOrQuery;
 pub use self::transactions::Transaction;
 use crate::providers::endpoint::{Endpoint, HttpResponse, NoResponse};
 use crate::providers::payment::{
@@ -108,8 +108,8 @@ impl Toss {
         let response = self.post(&["v1", "payments", "confirm"], &request.idempotency_key, &body).await;
         let whole_refund_only = response.as_ref().is_ok_and(responses::is_whole_refund_only);
         match responses::interpret_confirm(&request, response) {
-            NextStep::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
-            NextStep::Query(inconclusive) => {
+            OutcomeOrQuery::Outcome(outcome) => CaptureResponse::new(outcome, whole_refund_only),
+            OutcomeOrQuery::Query(inconclusive) => {
                 let queried = self.query_with_details(PaymentRef::Key(request.payment_key.clone())).await;
                 let outcome = responses::confirm_outcome_after_query(&request, inconclusive, queried.outcome);
                 CaptureResponse::new(outcome, queried.whole_refund_only)
@@ -166,8 +166,8 @@ impl Toss {
         let is_stored = response.as_ref().is_ok_and(responses::is_stored_for_replay);
         let retry_after = response.as_ref().ok().and_then(|response| response.retry_after);
         let outcome = match responses::interpret_cancel(&request, response) {
-            NextStep::Outcome(outcome) => outcome,
-            NextStep::Query(inconclusive) => {
+            OutcomeOrQuery::Outcome(outcome) => outcome,
+            OutcomeOrQuery::Query(inconclusive) => {
                 let queried = self.query(PaymentRef::Key(request.payment_key)).await;
                 responses::cancel_outcome_after_query(inconclusive, queried)
             }

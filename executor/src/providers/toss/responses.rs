@@ -10,17 +10,17 @@ use std::time::SystemTime;
 
 use serde::Deserialize;
 
-use super::codes::{self, CancelCode, ConfirmCode, UnlistedError};
+use super::codes::{self, CancelCode, ConfirmCode, HttpStatusMeaning};
 use crate::providers::endpoint::{HttpResponse, NoResponse};
 use crate::providers::payment::{
     Cancel, CancelOutcome, Captured, Confirm, ConfirmOutcome, Mismatch, PaymentRef, QueryOutcome,
 };
-use crate::providers::throttling::mark_throttled;
+use crate::providers::throttling::with_throttled_prefix;
 use crate::providers::truncate_for_error;
 
 /// The next step after a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum NextStep<T> {
+pub(super) enum OutcomeOrQuery<T> {
     /// The response determines the outcome.
     Outcome(T),
     /// The outcome depends on the state of the payment, which must be queried.
@@ -76,14 +76,14 @@ struct ErrorBody {
 pub(super) fn interpret_confirm(
     request: &Confirm,
     response: Result<HttpResponse, NoResponse>,
-) -> NextStep<ConfirmOutcome> {
+) -> OutcomeOrQuery<ConfirmOutcome> {
     let response = match response {
         Ok(response) => response,
-        Err(NoResponse::NotReached(error)) => return NextStep::Outcome(ConfirmOutcome::NotReached { error }),
-        Err(NoResponse::Unknown(error)) => return NextStep::Outcome(ConfirmOutcome::Unknown { error }),
+        Err(NoResponse::NotReached(error)) => return OutcomeOrQuery::Outcome(ConfirmOutcome::NotReached { error }),
+        Err(NoResponse::MayHaveArrived(error)) => return OutcomeOrQuery::Outcome(ConfirmOutcome::Unknown { error }),
     };
     if response.status == 200 {
-        return NextStep::Outcome(match parse_capture(&response) {
+        return OutcomeOrQuery::Outcome(match parse_capture(&response) {
             // `judge` compares the capture's payment key, order and amount with the request.
             Ok(captured) => captured.judge(request),
             Err(error) => ConfirmOutcome::Unknown { error },
@@ -94,18 +94,18 @@ pub(super) fn interpret_confirm(
     let after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_confirm(&problem.code));
     // The HTTP status decides only if the response has no error code that this adapter knows.
-    match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
+    match (code, codes::classify_by_http_status(response.status, error_body.is_some()), error_body) {
         (Some(ConfirmCode::Declined), _, Some(ErrorBody { code, message })) => {
-            NextStep::Query(InconclusiveError { code, message, is_rejected: true })
+            OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: true })
         }
         (Some(ConfirmCode::AlreadyProcessed), _, Some(ErrorBody { code, message }))
-        | (None, UnlistedError::UnknownCode, Some(ErrorBody { code, message })) => {
-            NextStep::Query(InconclusiveError { code, message, is_rejected: false })
+        | (None, HttpStatusMeaning::UnknownCode, Some(ErrorBody { code, message })) => {
+            OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: false })
         }
-        (Some(ConfirmCode::RetryLater), ..) | (None, UnlistedError::Throttled, _) => {
-            NextStep::Outcome(ConfirmOutcome::Later { after, error: mark_if_throttled(&response, error) })
+        (Some(ConfirmCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
+            OutcomeOrQuery::Outcome(ConfirmOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
-        _ => NextStep::Outcome(ConfirmOutcome::Unknown { error }),
+        _ => OutcomeOrQuery::Outcome(ConfirmOutcome::Unknown { error }),
     }
 }
 
@@ -158,7 +158,9 @@ pub(super) fn confirm_outcome_after_query(
 pub(super) fn interpret_query(request: &PaymentRef, response: Result<HttpResponse, NoResponse>) -> QueryOutcome {
     let response = match response {
         Ok(response) => response,
-        Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => return QueryOutcome::Unknown { error },
+        Err(NoResponse::NotReached(error) | NoResponse::MayHaveArrived(error)) => {
+            return QueryOutcome::Unknown { error };
+        }
     };
     if response.status != 200 {
         let problem = parse_error_body(&response);
@@ -230,14 +232,16 @@ fn state_of(request: &PaymentRef, payment: Payment) -> Result<QueryOutcome, Stri
 pub(super) fn interpret_cancel(
     request: &Cancel,
     response: Result<HttpResponse, NoResponse>,
-) -> NextStep<CancelOutcome> {
+) -> OutcomeOrQuery<CancelOutcome> {
     let response = match response {
         Ok(response) => response,
-        Err(NoResponse::NotReached(error)) => return NextStep::Outcome(CancelOutcome::Later { after: None, error }),
-        Err(NoResponse::Unknown(error)) => return NextStep::Outcome(CancelOutcome::Unknown { error }),
+        Err(NoResponse::NotReached(error)) => {
+            return OutcomeOrQuery::Outcome(CancelOutcome::Later { after: None, error });
+        }
+        Err(NoResponse::MayHaveArrived(error)) => return OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }),
     };
     if response.status == 200 {
-        return NextStep::Outcome(match find_refund(request, &response) {
+        return OutcomeOrQuery::Outcome(match find_refund(request, &response) {
             Ok((refunded_won, at)) => CancelOutcome::Done { refunded_won, at },
             Err(error) => CancelOutcome::Unknown { error },
         });
@@ -246,17 +250,17 @@ pub(super) fn interpret_cancel(
     let error = describe_error(&response, error_body.as_ref());
     let after = response.retry_after;
     let code = error_body.as_ref().and_then(|problem| codes::classify_cancel(&problem.code));
-    match (code, codes::classify_unlisted(response.status, error_body.is_some()), error_body) {
+    match (code, codes::classify_by_http_status(response.status, error_body.is_some()), error_body) {
         (Some(CancelCode::AlreadyDone), _, Some(ErrorBody { code, message })) => {
-            NextStep::Query(InconclusiveError { code, message, is_rejected: false })
+            OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: false })
         }
         (Some(CancelCode::Refused), _, Some(ErrorBody { code, message })) => {
-            NextStep::Query(InconclusiveError { code, message, is_rejected: true })
+            OutcomeOrQuery::Query(InconclusiveError { code, message, is_rejected: true })
         }
-        (Some(CancelCode::RetryLater), ..) | (None, UnlistedError::Throttled, _) => {
-            NextStep::Outcome(CancelOutcome::Later { after, error: mark_if_throttled(&response, error) })
+        (Some(CancelCode::RetryLater), ..) | (None, HttpStatusMeaning::Throttled, _) => {
+            OutcomeOrQuery::Outcome(CancelOutcome::Later { after, error: mark_if_throttled(&response, error) })
         }
-        _ => NextStep::Outcome(CancelOutcome::Unknown { error }),
+        _ => OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }),
     }
 }
 
@@ -366,7 +370,7 @@ fn parse_error_body(response: &HttpResponse) -> Option<ErrorBody> {
 }
 
 fn mark_if_throttled(response: &HttpResponse, error: String) -> String {
-    if response.status == 429 { mark_throttled(error) } else { error }
+    if response.status == 429 { with_throttled_prefix(error) } else { error }
 }
 
 fn describe_error(response: &HttpResponse, problem: Option<&ErrorBody>) -> String {

@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::responses::{self, InconclusiveError, NextStep};
+use super::responses::{self, InconclusiveError, OutcomeOrQuery};
 use super::*;
 use crate::providers::payment::Captured;
 
@@ -104,20 +104,20 @@ fn confirm_kind(outcome: &ConfirmOutcome) -> &'static str {
 
 fn confirm_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::interpret_confirm(&asked(), answer) {
-        NextStep::Outcome(outcome) => confirm_kind(&outcome),
-        NextStep::Query(inconclusive) if inconclusive.is_rejected => "no",
-        NextStep::Query(_) => "query",
+        OutcomeOrQuery::Outcome(outcome) => confirm_kind(&outcome),
+        OutcomeOrQuery::Query(inconclusive) if inconclusive.is_rejected => "no",
+        OutcomeOrQuery::Query(_) => "query",
     }
 }
 
 fn cancel_word(answer: Result<HttpResponse, NoResponse>) -> &'static str {
     match responses::interpret_cancel(&refund_request(), answer) {
-        NextStep::Outcome(CancelOutcome::Done { .. }) => "done",
-        NextStep::Outcome(CancelOutcome::AlreadyDone) => "already",
-        NextStep::Outcome(CancelOutcome::Refused { .. }) => "refused",
-        NextStep::Outcome(CancelOutcome::Later { .. }) => "later",
-        NextStep::Outcome(CancelOutcome::Unknown { .. }) => "unknown",
-        NextStep::Query(_) => "query",
+        OutcomeOrQuery::Outcome(CancelOutcome::Done { .. }) => "done",
+        OutcomeOrQuery::Outcome(CancelOutcome::AlreadyDone) => "already",
+        OutcomeOrQuery::Outcome(CancelOutcome::Refused { .. }) => "refused",
+        OutcomeOrQuery::Outcome(CancelOutcome::Later { .. }) => "later",
+        OutcomeOrQuery::Outcome(CancelOutcome::Unknown { .. }) => "unknown",
+        OutcomeOrQuery::Query(_) => "query",
     }
 }
 
@@ -182,20 +182,20 @@ fn a_confirm_is_judged_by_payment_and_code() {
         assert_eq!(confirm_word(error(status, code)), word, "{status} {code}");
     }
     assert_eq!(confirm_word(Err(NoResponse::NotReached("refused".into()))), "not reached");
-    assert_eq!(confirm_word(Err(NoResponse::Unknown("reset".into()))), "unknown");
+    assert_eq!(confirm_word(Err(NoResponse::MayHaveArrived("reset".into()))), "unknown");
     assert_eq!(confirm_word(answer(201, &payment(json!({})))), "unknown");
 }
 
 #[test]
 fn retry_after_is_forwarded() {
     let busy = HttpResponse { status: 429, retry_after: Some(Duration::from_secs(7)), body: b"slow down".to_vec() };
-    let NextStep::Outcome(ConfirmOutcome::Later { after, .. }) =
+    let OutcomeOrQuery::Outcome(ConfirmOutcome::Later { after, .. }) =
         responses::interpret_confirm(&asked(), Ok(busy.clone()))
     else {
         panic!("later")
     };
     assert_eq!(after, Some(Duration::from_secs(7)));
-    let NextStep::Outcome(CancelOutcome::Later { after, .. }) =
+    let OutcomeOrQuery::Outcome(CancelOutcome::Later { after, .. }) =
         responses::interpret_cancel(&refund_request(), Ok(busy))
     else {
         panic!("later")
@@ -344,7 +344,7 @@ fn a_cancel_is_judged_by_refund_and_code() {
         assert_eq!(cancel_word(error(status, code)), word, "{status} {code}");
     }
     assert_eq!(cancel_word(Err(NoResponse::NotReached("refused".into()))), "later");
-    assert_eq!(cancel_word(Err(NoResponse::Unknown("reset".into()))), "unknown");
+    assert_eq!(cancel_word(Err(NoResponse::MayHaveArrived("reset".into()))), "unknown");
 }
 
 #[test]
@@ -355,9 +355,9 @@ fn a_refund_is_done_only_with_the_expected_balance() {
             answer(200, &refunded(json!({}))),
         )
     };
-    assert!(matches!(judge(WON), NextStep::Outcome(CancelOutcome::Done { .. })));
+    assert!(matches!(judge(WON), OutcomeOrQuery::Outcome(CancelOutcome::Done { .. })));
     let error = "4000 won were refunded, but 6000 are left instead of 10000".to_owned();
-    assert_eq!(judge(WON + 4_000), NextStep::Outcome(CancelOutcome::Unknown { error }));
+    assert_eq!(judge(WON + 4_000), OutcomeOrQuery::Outcome(CancelOutcome::Unknown { error }));
 }
 
 #[test]
@@ -386,7 +386,8 @@ fn the_newest_refund_is_ours() {
     let newer = twice["cancels"][0].clone();
     for cancels in [json!([older, newer]), json!([newer, older])] {
         twice["cancels"] = cancels;
-        let NextStep::Outcome(outcome) = responses::interpret_cancel(&refund_request(), answer(200, &twice)) else {
+        let OutcomeOrQuery::Outcome(outcome) = responses::interpret_cancel(&refund_request(), answer(200, &twice))
+        else {
             panic!("it says")
         };
         assert_eq!(outcome, CancelOutcome::Done { refunded_won: 4_000, at: approved_at() });
@@ -507,16 +508,16 @@ proptest! {
             && read["orderId"] == "order-1"
             && read["totalAmount"] == WON;
         match responses::interpret_confirm(&asked(), Ok(given.clone())) {
-            NextStep::Outcome(ConfirmOutcome::Done(captured)) => {
+            OutcomeOrQuery::Outcome(ConfirmOutcome::Done(captured)) => {
                 prop_assert!(is_asked, "{read}");
                 prop_assert_eq!(captured.amount_won, WON);
             }
-            NextStep::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
+            OutcomeOrQuery::Outcome(ConfirmOutcome::Declined { .. }) => prop_assert_ne!(status, 200),
             _ => {}
         }
         match responses::interpret_cancel(&refund_request(), Ok(given.clone())) {
-            NextStep::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
-            NextStep::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => {
+            OutcomeOrQuery::Outcome(CancelOutcome::Done { refunded_won, .. }) => prop_assert_eq!(refunded_won, 4_000),
+            OutcomeOrQuery::Outcome(CancelOutcome::AlreadyDone | CancelOutcome::Refused { .. }) => {
                 prop_assert_ne!(status, 200);
             }
             _ => {}

@@ -53,7 +53,7 @@ impl Toss {
             Ok(response) if response.status == 200 => serde_json::from_slice(&response.body)
                 .map_err(|error| truncate_for_error(&format!("HTTP 200 without a list of transactions: {error}"))),
             Ok(response) => Err(responses::error_text(&response)),
-            Err(NoResponse::NotReached(error) | NoResponse::Unknown(error)) => Err(error),
+            Err(NoResponse::NotReached(error) | NoResponse::MayHaveArrived(error)) => Err(error),
         }
     }
 }

@@ -17,7 +17,7 @@ const INPUT_FILES_MAX: usize = 8;
 /// Returns whether the input was well-formed and the receiver accepted all its chunks.
 fn fuzz_transfer(input: &[u8]) -> bool {
     let Ok(frames) = EncodedFrames::decode(input) else { return false };
-    let mut frames = frames.items.iter().map(|frame| snapshot_frame(frame));
+    let mut frames = frames.items.iter().map(|frame| decode_checking_round_trip(frame));
     let Some(Some(Body::Begin(begin))) = frames.next() else { return false };
     let _ = wire::snapshot_meta(begin.last, begin.membership);
     let names: HashSet<&str> = begin.files.iter().map(|f| f.name.as_str()).collect();
@@ -56,7 +56,7 @@ fn fuzz_transfer(input: &[u8]) -> bool {
 }
 
 /// Decodes a snapshot frame and asserts that it survives a round trip.
-fn snapshot_frame(bytes: &[u8]) -> Option<wire::snapshot_frame::Body> {
+fn decode_checking_round_trip(bytes: &[u8]) -> Option<wire::snapshot_frame::Body> {
     let frame = wire::SnapshotFrame::decode(bytes).ok()?;
     let again = wire::SnapshotFrame::decode(&frame.encode_to_vec()[..]).expect("what was written is read");
     assert_eq!(again, frame);
@@ -84,7 +84,7 @@ mod tests {
     fn any_transfer_is_taken_or_refused() {
         let begin = |files| {
             let Some(Body::Begin(begin)) =
-                snapshot_frame(&golden("peer", |name| name.starts_with("snapshot-begin"))[0])
+                decode_checking_round_trip(&golden("peer", |name| name.starts_with("snapshot-begin"))[0])
             else {
                 panic!("the kept beginning of a transfer")
             };

@@ -118,12 +118,15 @@ pub(super) async fn send(
     };
     send_frame(&out, Body::Begin(begin)).await?;
     let connecting = async {
-        let mut peer =
-            link::connect(client.factory.links.dialer(), node_of_replica(client.target_replica_id), &client.address)
-                .await?;
+        let mut peer = link::connect(
+            client.factory.peer_connections.dialer(),
+            node_of_replica(client.target_replica_id),
+            &client.address,
+        )
+        .await?;
         let request = client
             .factory
-            .links
+            .peer_connections
             .dialer()
             .request_with_headers(node_of_replica(client.target_replica_id), ReceiverStream::new(frames));
         let replies = peer.snapshot(request).await.map_err(|e| e.message().to_owned())?.into_inner();
@@ -138,7 +141,7 @@ pub(super) async fn send(
         // The receiver has these entries already, or knows a later leader.
         Ok(Ok(Body::Installed(SnapshotInstalled { vote: Some(vote) }))) => {
             // Before a replica's message is used, this node must have a durable record that the replica has sent one.
-            client.factory.host.record_sender(client.target_replica_id)?;
+            client.factory.host.record_sender_durably(client.target_replica_id)?;
             return Ok(vote.into());
         }
         Ok(Ok(_)) => return Err("unexpected reply type".into()),
@@ -157,7 +160,7 @@ pub(super) async fn send(
         Err(reason) => return Err(sent.err().map_or(reason.clone(), |e| format!("{e}: {reason}")).into()),
     };
     let bytes = sent?;
-    client.factory.host.record_sender(client.target_replica_id)?;
+    client.factory.host.record_sender_durably(client.target_replica_id)?;
     metrics::count_snapshot_sent(partition, bytes);
     tracing::info!(partition, bytes, resumed = total - bytes, "a snapshot was installed by its receiver");
     Ok(vote)
@@ -276,8 +279,13 @@ fn checksum(path: &Path) -> io::Result<u32> {
 type Outgoing = mpsc::Sender<Result<SnapshotFrame, Status>>;
 
 /// Serves one transfer.
-pub(super) async fn receive<H: Host>(host: Arc<H>, node: u64, mut frames: Streaming<SnapshotFrame>, out: Outgoing) {
-    let body = match receive_and_install(&*host, node, &mut frames, &out).await {
+pub(super) async fn receive<H: Host>(
+    host: Arc<H>,
+    sender_node: u64,
+    mut frames: Streaming<SnapshotFrame>,
+    out: Outgoing,
+) {
+    let body = match receive_and_install(&*host, sender_node, &mut frames, &out).await {
         Ok(vote) => Body::Installed(SnapshotInstalled { vote: Some(vote.into()) }),
         Err(reason) => {
             tracing::warn!(reason, "cannot receive a snapshot");
@@ -308,14 +316,14 @@ impl Drop for ReceiveGuard {
 
 async fn receive_and_install<H: Host>(
     host: &H,
-    node: u64,
+    sender_node: u64,
     frames: &mut Streaming<SnapshotFrame>,
     out: &Outgoing,
 ) -> Result<Vote, String> {
     let Ok(Body::Begin(begin)) = next_with_timeout(frames).await? else {
         return Err("a transfer must begin with its list of files".into());
     };
-    super::check_sender(node, begin.from)?;
+    super::check_replica_is_on_node(sender_node, begin.from)?;
     let vote: Vote = begin.vote.ok_or("no vote")?.into();
     let meta = wire::snapshot_meta(begin.last, begin.membership).map_err(|e| e.to_string())?;
     let last = meta.last_log_id.ok_or("an empty snapshot")?;
@@ -331,14 +339,14 @@ async fn receive_and_install<H: Host>(
         return Err("the list of files is malformed".into());
     }
     let replica = host.replica(begin.group, begin.to)?;
-    host.record_sender(begin.from)?;
+    host.record_sender_durably(begin.from)?;
     let guard = ReceiveGuard::take(replica)?;
     let replica = guard.0.clone();
     // Check before deleting or writing anything, so that a stale leader cannot disturb a newer leader's transfer.
     if replica.current_vote() > vote {
         return Ok(replica.current_vote());
     }
-    if replica.has_durable_entries(&vote, &last) {
+    if replica.has_durable_entries_up_to(&vote, &last) {
         tracing::info!(partition = begin.group, ?last, "ignoring a snapshot of entries that this replica already has");
         return Ok(vote);
     }
@@ -376,7 +384,7 @@ async fn receive_and_install<H: Host>(
     let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received { dir } };
     // Keep `guard` until the installation ends, so that no other transfer replaces its files.
     // The gate rejects the call if openraft's main task, its core, is being stopped.
-    let _entered = replica.core_gate.enter().map_err(|e| e.to_string())?;
+    let _entered = replica.core_shutdown_gate.enter().map_err(|e| e.to_string())?;
     let response = replica.raft.install_full_snapshot(vote, snapshot).await;
     Ok(response.map_err(|e| e.to_string())?.vote)
 }

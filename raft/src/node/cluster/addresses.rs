@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use openraft::ChangeMembers;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, require_leader};
+use crate::group::{GroupInner, require_leading_replica};
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
@@ -148,7 +148,7 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
     if member.node != own.node {
         node.record_announced_address(member.clone());
     } else if node.config.announce_addresses && member != *own {
-        let Member { node, endpoint, peer_endpoint } = own;
+        let Member { node, client_endpoint: endpoint, peer_endpoint } = own;
         return Err(ChangeError::Permanent(format!(
             "node {node} announces its own addresses, {endpoint} for clients and {peer_endpoint} for peers"
         )));
@@ -158,13 +158,13 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
         let replicas = replicas.filter(|(_, stored)| stored.node == member.node && **stored != member);
         replicas.map(|(id, _)| (*id, member.clone())).collect()
     };
-    if corrected_members(&require_leader(group)?.1).is_empty() {
+    if corrected_members(&require_leading_replica(group)?.1).is_empty() {
         return Ok(());
     }
     let _guard =
         tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     membership::leave_joint_consensus(group).await?;
-    let (replica, raft_metrics) = require_leader(group)?;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     match corrected_members(&raft_metrics) {
         moved if moved.is_empty() => Ok(()),
         moved => membership::change(&replica, &raft_metrics, ChangeMembers::SetNodes(moved)).await,
@@ -174,7 +174,7 @@ pub(crate) async fn handle_readdress(node: &NodeInner, group: &GroupInner, membe
 /// Writes changed addresses into the group's membership, if this node leads the group.
 async fn store_new_addresses(node: &NodeInner, group: &GroupInner) {
     let Ok(_guard) = group.membership_lock.try_lock() else { return };
-    let Ok((replica, raft_metrics)) = require_leader(group) else { return };
+    let Ok((replica, raft_metrics)) = require_leading_replica(group) else { return };
     let members = raft_metrics.membership_config.membership();
     let moved = members.nodes().map(|(id, member)| (*id, member, node.with_current_addresses(member)));
     let moved: BTreeMap<u64, Member> =

@@ -35,28 +35,33 @@ const VOTERS_TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial members and each partition's voters, all sorted by id.
 struct BootstrapLayout {
     members: Vec<Member>,
-    voters: Vec<Vec<u64>>,
+    voter_nodes_by_partition: Vec<Vec<u64>>,
 }
 
 impl BootstrapLayout {
     fn has_replica(&self, partition: u32, node: u64) -> bool {
-        partition == 0 || self.voters[partition as usize].contains(&node)
+        partition == 0 || self.voter_nodes_by_partition[partition as usize].contains(&node)
     }
 
     /// Returns the node that initializes each group, which becomes its first leader.
     fn first_leaders(&self) -> Vec<u64> {
         // Voter sets are nested if, of any two, one contains the other, as when every node has every partition.
-        if spread::are_voter_sets_nested(&self.voters) {
-            self.voters.iter().enumerate().map(|(partition, voters)| voters[partition % voters.len()]).collect()
+        if spread::are_voter_sets_nested(&self.voter_nodes_by_partition) {
+            self.voter_nodes_by_partition
+                .iter()
+                .enumerate()
+                .map(|(partition, voters)| voters[partition % voters.len()])
+                .collect()
         } else {
             // The zeros mean that no operator has pinned a leader.
-            spread::preferred_leaders(&self.voters, &vec![0; self.voters.len()])
+            spread::preferred_leaders(&self.voter_nodes_by_partition, &vec![0; self.voter_nodes_by_partition.len()])
         }
     }
 
     fn digest(&self) -> u32 {
         let ids: Vec<u64> = self.members.iter().map(|member| member.node).collect();
-        let numbers = [&ids].into_iter().chain(&self.voters).flat_map(|nodes| nodes.iter().chain(&[0]));
+        let numbers =
+            [&ids].into_iter().chain(&self.voter_nodes_by_partition).flat_map(|nodes| nodes.iter().chain(&[0]));
         crc32fast::hash(&numbers.flat_map(|node| node.to_be_bytes()).collect::<Vec<u8>>())
     }
 }
@@ -67,7 +72,7 @@ pub(crate) async fn bootstrap(
     members: &[Member],
     voters: Option<Vec<Vec<u64>>>,
 ) -> Result<(), Error> {
-    node.check_no_cluster_conflict()?;
+    node.check_not_in_other_cluster()?;
     let remember_initial_members = || *node.initial_members.write() = members.to_vec();
     let layout = match check_members(node, members).and_then(|members| check_voters(node, members, voters)) {
         Ok(layout) => layout,
@@ -84,7 +89,7 @@ pub(crate) async fn bootstrap(
     let mut missing = groups_never_created(node)?;
     if missing.len() == node.groups.len() {
         node.store_resources
-            .check_file_limit(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
+            .check_open_file_limit(missing.iter().filter(|group| layout.has_replica(group.partition, me)).count())?;
         let wait_until = tokio::time::Instant::now() + node.config.wait_before_bootstrap;
         let reported_ids = check_no_earlier_contact(node, &layout.members).await?;
         check_same_layout(node, &layout).await?;
@@ -92,7 +97,7 @@ pub(crate) async fn bootstrap(
         // it waits in case one of them calls it.
         node.stop.run_until_cancelled(tokio::time::sleep_until(wait_until)).await.ok_or_else(shutting_down)?;
         let id = choose_cluster_id(node, &layout.members[0], &reported_ids).await?;
-        node.check_no_cluster_conflict()?;
+        node.check_not_in_other_cluster()?;
         // `true`: this node is an initial member.
         node.cluster_id.store_durably(id, true)?;
     }
@@ -120,7 +125,7 @@ pub(crate) fn check_initial_member_data(
     members: Vec<Member>,
 ) -> BoxFuture<'static, Result<(), Error>> {
     Box::pin(async move {
-        node.check_no_cluster_conflict()?;
+        node.check_not_in_other_cluster()?;
         if groups_never_created(&node)?.len() == node.groups.len() {
             check_no_earlier_contact(&node, &check_members(&node, &members)?).await?;
         }
@@ -171,7 +176,7 @@ fn check_voters(
             return refuse(format!("partition {partition} has {nodes:?}, but needs different members of {ids:?}"));
         }
     }
-    Ok(BootstrapLayout { members, voters })
+    Ok(BootstrapLayout { members, voter_nodes_by_partition: voters })
 }
 
 /// Validates the list of initial members, and returns it sorted by id.
@@ -255,7 +260,7 @@ async fn check_same_layout(node: &Arc<NodeInner>, layout: &BootstrapLayout) -> R
 
 /// Checks the layout that another node wants to bootstrap against that of this node. Returns `Busy` if this node has
 /// none yet.
-pub(crate) fn check_peer_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
+pub(crate) fn check_same_bootstrap_layout(node: &NodeInner, theirs: wire::Bootstrap) -> Result<(), ChangeError> {
     let is_peer_initial_member =
         node.groups[0].best_known_membership().map(|membership| membership.get_node(&theirs.replica).is_some());
     let ours = *node.bootstrap_layout_digest.lock();
@@ -294,13 +299,13 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
         // The replica is halted, removed or replaced, so there is nothing to start.
         return Ok(());
     };
-    let voters = &layout.voters[group.partition as usize];
+    let voters = &layout.voter_nodes_by_partition[group.partition as usize];
     let fatal = |e: &dyn std::fmt::Display| Error::Raft(e.to_string());
     // A signal cancels the bootstrap, and openraft logs an error if this call is cancelled. So it gets its own task.
     let task_replica = replica.clone();
     let is_initialized = tokio::spawn(async move {
         // Every call to openraft passes this gate, which closes before the replica stops.
-        let _entered = task_replica.core_gate.enter()?;
+        let _entered = task_replica.core_shutdown_gate.enter()?;
         task_replica.raft.is_initialized().await
     });
     if is_initialized.await.map_err(|e| fatal(&e))?.map_err(|e| fatal(&e))? {
@@ -323,9 +328,13 @@ async fn initialize_group(node: &Arc<NodeInner>, group: &GroupInner, layout: &Bo
     if members.len() > voters.len() {
         let voters = voters.iter().copied().map(initial_replica_id).collect();
         let membership = Membership::new(vec![voters], members).map_err(|e| fatal(&e))?;
-        return replica.core_gate.call(initialize_with_learners(&replica, membership)).await.map_err(|e| fatal(&e));
+        return replica
+            .core_shutdown_gate
+            .run_unless_closed(initialize_with_learners(&replica, membership))
+            .await
+            .map_err(|e| fatal(&e));
     }
-    match replica.core_gate.call(replica.raft.initialize(members)).await {
+    match replica.core_shutdown_gate.run_unless_closed(replica.raft.initialize(members)).await {
         Ok(()) => {
             tracing::info!(partition = group.partition, members = voters.len(), "bootstrapped a partition");
             Ok(())

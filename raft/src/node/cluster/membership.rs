@@ -10,7 +10,7 @@ use openraft::{ChangeMembers, Precondition, RaftMetrics};
 
 use crate::error::{ChangeError, ReadError};
 use crate::group::transfer::transfer_leadership;
-use crate::group::{GroupInner, has_replied_recently, require_leader};
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
 use crate::node::admin;
 use crate::node::host::NodeInner;
 use crate::node::leaders::balance;
@@ -63,11 +63,11 @@ pub(crate) async fn change(
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
-    change_with_demotion(replica, raft_metrics, members, false).await
+    change_with_optional_demotion(replica, raft_metrics, members, false).await
 }
 
 /// Like [`change`]. With `demote_to_learners`, the replicas that lose their vote stay as learners.
-pub(crate) async fn change_with_demotion(
+pub(crate) async fn change_with_optional_demotion(
     replica: &RunningReplica,
     raft_metrics: &RaftMetrics<TypeConfig>,
     members: ChangeMembers<u64, Member>,
@@ -77,11 +77,12 @@ pub(crate) async fn change_with_demotion(
         Precondition::LastMembershipLogId { last_membership_log_id: *raft_metrics.membership_config.log_id() };
     let wait = replica.raft.wait(Some(COMMIT_TIMEOUT));
     let change = async {
-        let mut change = std::pin::pin!(replica.core_gate.call(replica.raft.change_membership_if(
-            members,
-            demote_to_learners,
-            [precondition]
-        )));
+        let mut change =
+            std::pin::pin!(replica.core_shutdown_gate.run_unless_closed(replica.raft.change_membership_if(
+                members,
+                demote_to_learners,
+                [precondition]
+            )));
         // Only in tests that crash the node in Raft's joint state, in which both the old and the new voters decide.
         if crash::is_armed("move-joint") {
             // openraft leaves the joint state only when `change` is polled again.
@@ -102,7 +103,7 @@ pub(crate) async fn change_with_demotion(
 }
 
 /// Returns the id of the member's replica, if it has one. Fails if that node is a member at another address.
-pub(crate) fn find_replica(
+pub(crate) fn find_replica_id(
     raft_metrics: &RaftMetrics<TypeConfig>,
     member: &Member,
 ) -> Result<Option<u64>, ChangeError> {
@@ -118,13 +119,13 @@ pub(crate) fn find_replica(
 /// Adds a node as a learner, waits until it has caught up, and promotes it to voter. This node must lead the group.
 pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member: Member) -> Result<(), ChangeError> {
     let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (_, raft_metrics) = require_leader(group)?;
+    let (_, raft_metrics) = require_leading_replica(group)?;
     let membership = raft_metrics.membership_config.membership();
     // Two sets of voters (the joint state) mean that another change is unfinished.
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
     }
-    let id = match find_replica(&raft_metrics, &member)? {
+    let id = match find_replica_id(&raft_metrics, &member)? {
         Some(id) if membership.voter_ids().any(|voter| voter == id) => return Ok(()),
         Some(id) => id,
         None => {
@@ -134,7 +135,7 @@ pub(crate) async fn add_voter(node: &Arc<NodeInner>, group: &GroupInner, member:
         }
     };
     super::moves::wait_for_catch_up(node, group, &member, id).await?;
-    let (replica, raft_metrics) = require_leader(group)?;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     change(&replica, &raft_metrics, ChangeMembers::AddVoterIds([id].into())).await?;
     tracing::info!(partition = group.partition, node = member.node, "promoted a node to voter");
     Ok(())
@@ -150,8 +151,8 @@ pub(crate) async fn add_learner(
     group: &GroupInner,
     member: &Member,
 ) -> Result<u64, ChangeError> {
-    let _guard = group.new_replica_lock.lock().await;
-    let (replica, raft_metrics) = require_leader(group)?;
+    let _guard = group.replica_joining_lock.lock().await;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     let sequence = (raft_metrics.last_log_index.unwrap_or(0) + 1) & u64::from(u32::MAX);
     let id = replica_id(member.node, sequence as u32);
     let create = wire::AdminRequest { term: raft_metrics.current_term, ..Action::Create(id).into() };
@@ -170,7 +171,7 @@ pub(crate) async fn remove_node(
     leaving_node: u64,
 ) -> Result<(), ChangeError> {
     let _guard = group.membership_lock.try_lock().map_err(|_| ChangeError::Busy)?;
-    let (replica, raft_metrics) = require_leader(group)?;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     let membership = raft_metrics.membership_config.membership();
     if membership.get_joint_config().len() > 1 {
         return Err(ChangeError::Busy);
@@ -232,7 +233,7 @@ pub(crate) async fn finish_interrupted_change(group: &GroupInner) {
 
 /// Leaves the joint state, if the group is in it. The caller holds `membership_lock`.
 pub(crate) async fn leave_joint_consensus(group: &GroupInner) -> Result<(), ChangeError> {
-    let (replica, raft_metrics) = require_leader(group)?;
+    let (replica, raft_metrics) = require_leading_replica(group)?;
     let effective = &raft_metrics.membership_config;
     let [_, last] = effective.membership().get_joint_config().as_slice() else { return Ok(()) };
     if effective.log_id() != raft_metrics.committed_membership_config.log_id() {
@@ -241,6 +242,11 @@ pub(crate) async fn leave_joint_consensus(group: &GroupInner) -> Result<(), Chan
     tracing::warn!(partition = group.partition, voters = ?last, "finishing an interrupted membership change");
     // The joint state does not show whether a node was to leave the cluster or only to lose its vote. It stays a member
     // of partition 0, and a repeated removal finishes the job.
-    change_with_demotion(&replica, &raft_metrics, ChangeMembers::ReplaceAllVoters(last.clone()), group.partition == 0)
-        .await
+    change_with_optional_demotion(
+        &replica,
+        &raft_metrics,
+        ChangeMembers::ReplaceAllVoters(last.clone()),
+        group.partition == 0,
+    )
+    .await
 }

@@ -14,8 +14,8 @@ use openraft::{ChangeMembers, RaftMetrics};
 use tokio::sync::MutexGuard;
 
 use crate::error::ChangeError;
-use crate::group::transfer::{transfer_candidates, transfer_leadership};
-use crate::group::{GroupInner, has_replied_recently, require_leader};
+use crate::group::transfer::{transfer_candidates_by_lag, transfer_leadership};
+use crate::group::{GroupInner, has_replied_recently, require_leading_replica};
 use crate::node::admin;
 use crate::node::cluster::membership::{self, COMMIT_TIMEOUT};
 use crate::node::host::NodeInner;
@@ -90,7 +90,7 @@ pub(crate) async fn join_as_learner(
     member: Member,
 ) -> Result<(), ChangeError> {
     let _guard = begin_change(group).await?;
-    if membership::find_replica(&require_leader(group)?.1, &member)?.is_none() {
+    if membership::find_replica_id(&require_leading_replica(group)?.1, &member)?.is_none() {
         // If the node was a member before, the address that it announced then must not be used any more.
         node.record_announced_address(member.clone());
     }
@@ -110,12 +110,12 @@ pub(crate) async fn set_voters(
     // Remove the learners that are not to become voters. Partition 0 keeps them, because every node has a replica of
     // it.
     if group.partition != 0 {
-        let (_, raft_metrics) = require_leader(group)?;
+        let (_, raft_metrics) = require_leading_replica(group)?;
         let learners = raft_metrics.membership_config.membership().learner_ids();
         let unwanted: BTreeSet<u64> =
             learners.filter(|id| wanted.iter().all(|member| member.node != node_of_replica(*id))).collect();
         if !unwanted.is_empty() {
-            change_and_delete_removed(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
+            change_members_and_delete_removed(node, group, ChangeMembers::RemoveNodes(unwanted)).await?;
         }
     }
     let mut replicas = Vec::new();
@@ -123,7 +123,7 @@ pub(crate) async fn set_voters(
         replicas.push((member, ensure_replica(node, group, member, CLEAN_UP_TIMEOUT).await?));
     }
     let voters: BTreeSet<u64> = replicas.iter().map(|(_, id)| *id).collect();
-    let old_voters: BTreeSet<u64> = require_leader(group)?.1.membership_config.voter_ids().collect();
+    let old_voters: BTreeSet<u64> = require_leading_replica(group)?.1.membership_config.voter_ids().collect();
     if old_voters == voters {
         return Ok(());
     }
@@ -140,13 +140,13 @@ pub(crate) async fn set_voters(
             // Only a voter can take over the leadership, and no responding voter stays. So promote the new voters
             // first.
             let with_me = voters.iter().copied().chain([me]).collect();
-            change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
+            change_members_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(with_me)).await?;
         }
         let successor = transfer_to_new_voter(node, group, wanted).await?;
         crash::point_during_move("move-transferred").await;
         return Err(ChangeError::NotLeader { leader: Some(Leader::from(successor)) });
     }
-    change_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
+    change_members_and_delete_removed(node, group, ChangeMembers::ReplaceAllVoters(voters)).await?;
     let nodes: Vec<u64> = wanted.iter().map(|member| member.node).collect();
     tracing::info!(partition = group.partition, voters = ?nodes, "moved a partition");
     Ok(())
@@ -154,7 +154,7 @@ pub(crate) async fn set_voters(
 
 /// Waits until no other change runs, confirms the leadership, and finishes a change that was left half done.
 async fn begin_change(group: &GroupInner) -> Result<MutexGuard<'_, ()>, ChangeError> {
-    require_leader(group)?;
+    require_leading_replica(group)?;
     let guard =
         tokio::time::timeout(COMMIT_TIMEOUT, group.membership_lock.lock()).await.map_err(|_| ChangeError::Busy)?;
     // A deposed leader must not create replicas: they would replace those that its successor has added.
@@ -171,7 +171,7 @@ async fn ensure_replica(
     member: &Member,
     retry_period: Duration,
 ) -> Result<u64, ChangeError> {
-    let (_, raft_metrics) = require_leader(group)?;
+    let (_, raft_metrics) = require_leading_replica(group)?;
     let membership = &raft_metrics.membership_config;
     let existing_id = membership.nodes().map(|(id, _)| *id).find(|id| node_of_replica(*id) == member.node);
     if let Some(id) = existing_id {
@@ -179,7 +179,7 @@ async fn ensure_replica(
             return Ok(id);
         }
         // The learner has halted or lost its data.
-        change_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+        change_members_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
     }
     let started_at = Instant::now();
     loop {
@@ -216,23 +216,23 @@ pub(crate) async fn wait_for_catch_up(
     let started_at = Instant::now();
     let mut responded_at = Instant::now();
     // Forget earlier failures to send a snapshot to this learner.
-    require_leader(group)?.0.outgoing_copies.clear_failures(id);
+    require_leading_replica(group)?.0.replicas_being_filled.clear_failures(id);
     let is_done = |latest: &RaftMetrics<TypeConfig>| {
         is_voter(latest, id) || (has_caught_up(latest, id) && has_replied_recently(group, latest, id))
     };
     loop {
-        let (replica, raft_metrics) = require_leader(group)?;
+        let (replica, raft_metrics) = require_leading_replica(group)?;
         if is_done(&raft_metrics) {
             return Ok(());
         }
         let wait = replica.raft.wait(Some(REQUEST_TIMEOUT));
         if wait.metrics(|latest| !is_elected_leader(latest) || is_done(latest), "a learner catches up").await.is_ok() {
-            return require_leader(group).map(drop);
+            return require_leading_replica(group).map(drop);
         }
         let replica_text = format!("the new replica of partition {} on node {}", group.partition, member.node);
-        if let Some(reason) = replica.outgoing_copies.failure_reason(id) {
+        if let Some(reason) = replica.replicas_being_filled.failure_reason(id) {
             if group.partition != 0 {
-                change_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
+                change_members_and_delete_removed(node, group, ChangeMembers::RemoveNodes([id].into())).await?;
             }
             return Err(ChangeError::Permanent(format!("{replica_text} cannot be filled: {reason}")));
         }
@@ -261,10 +261,10 @@ async fn require_alive_majority(
         voters.iter().copied().filter(|id| has_replied_recently(group, latest, *id)).collect()
     };
     // A new leader has not had a reply from every follower yet.
-    let (replica, _) = require_leader(group)?;
+    let (replica, _) = require_leading_replica(group)?;
     let wait = replica.raft.wait(Some(group.timing.election_max));
     let _ = wait.metrics(|latest| alive(latest).len() == voters.len(), "the voters respond").await;
-    let alive = alive(&require_leader(group)?.1);
+    let alive = alive(&require_leading_replica(group)?.1);
     if alive.len() * 2 <= voters.len() {
         let alive = alive.len();
         let all = voters.len();
@@ -281,8 +281,8 @@ async fn transfer_to_new_voter(
 ) -> Result<Member, ChangeError> {
     let started_at = Instant::now();
     while started_at.elapsed() < COMMIT_TIMEOUT {
-        let (_, raft_metrics) = require_leader(group)?;
-        for (_, member) in transfer_candidates(group, &raft_metrics) {
+        let (_, raft_metrics) = require_leading_replica(group)?;
+        for (_, member) in transfer_candidates_by_lag(group, &raft_metrics) {
             let may_skip_consent = started_at.elapsed() >= group.timing.election_max * 2;
             let stays = wanted.iter().any(|wanted| wanted.node == member.node);
             if stays && (may_skip_consent || balance::agrees_to_lead(node, group, &member).await) {
@@ -300,13 +300,13 @@ async fn transfer_to_new_voter(
 
 /// Changes the membership, and deletes the replicas that it no longer has. In partition 0, a former voter stays as a
 /// learner.
-async fn change_and_delete_removed(
+async fn change_members_and_delete_removed(
     node: &Arc<NodeInner>,
     group: &GroupInner,
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
-    let (replica, before) = require_leader(group)?;
-    membership::change_with_demotion(&replica, &before, members, group.partition == 0).await?;
+    let (replica, before) = require_leading_replica(group)?;
+    membership::change_with_optional_demotion(&replica, &before, members, group.partition == 0).await?;
     crash::point_during_move("move-changed").await;
     let after = replica.raft_metrics().membership_config;
     let removed = before.membership_config.nodes().filter(|(id, _)| after.get_node(id).is_none());

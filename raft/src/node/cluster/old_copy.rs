@@ -19,7 +19,7 @@ use crate::wire::{Counters, Frame};
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The task that alone writes the counters' file.
-pub(crate) struct CounterTask {
+pub(crate) struct OldCopyDetector {
     node: Arc<NodeInner>,
     stored: Counters,
     /// The state of the log that the stored counter covers. A restart alone must not raise the counter, or an old copy
@@ -27,13 +27,13 @@ pub(crate) struct CounterTask {
     counted_log_state: Vec<(Vote, Option<LogId>)>,
 }
 
-impl CounterTask {
+impl OldCopyDetector {
     /// Loads the counters. Call it before any contact with peers.
     pub(crate) fn open(node: Arc<NodeInner>) -> Result<Self, Error> {
         let dir = node.config.dir.clone();
         let stored = counters::read(&dir).map_err(|reason| Error::UnusableDirectory { dir, reason })?;
-        node.counters.merge(stored.clone());
-        let task = CounterTask { counted_log_state: node.log()?.votes_and_last_log_ids(), stored, node };
+        node.directory_counters.merge(stored.clone());
+        let task = OldCopyDetector { counted_log_state: node.log()?.votes_and_last_log_ids(), stored, node };
         task.refresh_directory_id()?;
         Ok(task)
     }
@@ -41,7 +41,7 @@ impl CounterTask {
     pub(crate) async fn run(mut self) {
         let node = self.node.clone();
         while node.stop.run_until_cancelled(node.ticker.wait_for_tick(INTERVAL)).await.is_some() {
-            let is_outdated = node.counters.latest.lock().is_outdated;
+            let is_outdated = node.directory_counters.latest.lock().is_outdated;
             let storing = tokio::task::spawn_blocking(move || {
                 if let Err(error) = self.raise_and_store() {
                     tracing::warn!(%error, "cannot store the counters");
@@ -54,11 +54,11 @@ impl CounterTask {
                 return node.report_fatal(counters::OUTDATED_COPY_ERROR.into());
             }
             for member in node.members().iter().filter(|member| member.node != node.id()) {
-                if let Ok(link) =
+                if let Ok(connection) =
                     node.peer_links.get(member.node, &member.peer_endpoint, TrafficLane::Control).get_or_connect()
                 {
                     let request = Action::Counters(self.stored.clone()).into();
-                    link.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
+                    connection.send(Frame { body: Some(Body::AdminRequest(request)), ..Frame::default() });
                 }
             }
         }
@@ -70,18 +70,18 @@ impl CounterTask {
         // The file `CURRENT` names the replica in a partition's directory.
         let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);
         let directory_id = current.map(|current| current.replica_id ^ (self.node.cluster_id.get() >> 32));
-        self.node.counters.own_directory_id.store(directory_id.unwrap_or(0), Ordering::SeqCst);
+        self.node.directory_counters.own_directory_id.store(directory_id.unwrap_or(0), Ordering::SeqCst);
         Ok(directory_id)
     }
 
     fn raise_and_store(&mut self) -> Result<(), Error> {
         let Some(directory_id) = self.refresh_directory_id()? else { return Ok(()) };
         let log_state = self.node.log()?.votes_and_last_log_ids();
-        let mut next = self.node.counters.latest.lock().clone();
+        let mut next = self.node.directory_counters.latest.lock().clone();
         *next.values.entry(directory_id).or_default() += u64::from(log_state != self.counted_log_state);
         if next != self.stored {
             counters::write(&self.node.config.dir, &next).map_err(|e| Error::io("write COUNTERS", e))?;
-            self.node.counters.latest.lock().values.insert(directory_id, next.values[&directory_id]);
+            self.node.directory_counters.latest.lock().values.insert(directory_id, next.values[&directory_id]);
             self.stored = next;
             self.counted_log_state = log_state;
         }

@@ -8,12 +8,12 @@ use futures::future::BoxFuture;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::placement::{GroupView, Placement};
+use crate::group::placement::{KnownLeaderAndMembers, Placement};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
 use crate::types::{Member, node_of_replica};
-use crate::wire::Malformed;
+use crate::wire::MalformedField;
 use crate::wire::admin_request::Action;
 
 impl NodeInner {
@@ -41,7 +41,7 @@ impl NodeInner {
     }
 
     /// Returns whether some member does not vote in every partition.
-    pub(crate) fn has_partial_placement(&self) -> bool {
+    pub(crate) fn not_all_members_vote_everywhere(&self) -> bool {
         let Some(partition_zero) = self.groups[0].placement() else { return false };
         let lacks_a_voter = |group: &Arc<GroupInner>| match group.best_known_membership() {
             Some(members) => {
@@ -61,7 +61,7 @@ impl NodeInner {
     async fn fetch_placement(self: &Arc<Self>, group: &GroupInner) -> Result<Placement, ChangeError> {
         // The `true` has no meaning: a protobuf `oneof` needs a value.
         let reply = self.ask_leader(group.partition, Action::Describe(true)).await?;
-        let view = reply.group.ok_or(Malformed("order_reply.group")).and_then(GroupView::try_from);
+        let view = reply.group.ok_or(MalformedField("order_reply.group")).and_then(KnownLeaderAndMembers::try_from);
         let view = view.map_err(|error| ChangeError::Refused(error.to_string()))?;
         Ok(Placement::new(group.partition, Some(view.leader_node), &view.membership))
     }
@@ -69,7 +69,7 @@ impl NodeInner {
 
 /// Handles [`Action::Describe`]. Returns the group's leader and members as this node knows them, and `Ok` if a majority
 /// has confirmed this node as the leader.
-pub(crate) async fn describe(group: &GroupInner) -> (Option<GroupView>, Result<(), ChangeError>) {
+pub(crate) async fn describe(group: &GroupInner) -> (Option<KnownLeaderAndMembers>, Result<(), ChangeError>) {
     let confirmed = membership::confirm_leadership(group).await;
     (group.best_known_view(), confirmed)
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 
-use crate::group::placement::GroupView;
+use crate::group::placement::KnownLeaderAndMembers;
 use crate::node::host::NodeInner;
 use crate::types::{Member, node_of_replica};
 use crate::wire::admin_request::Action;
@@ -63,10 +63,10 @@ impl NodeInner {
         }
     }
 
-    async fn fetch_partition_zero_view(self: &Arc<Self>, member: &Member) -> Option<GroupView> {
+    async fn fetch_partition_zero_view(self: &Arc<Self>, member: &Member) -> Option<KnownLeaderAndMembers> {
         // Asks for the member's view of partition 0. The `true` only fills the Protobuf field.
         let reply = self.send_admin(member, 0, Action::Describe(true), REPLY_TIMEOUT).await.ok()?;
-        GroupView::try_from(reply.group?).ok()
+        KnownLeaderAndMembers::try_from(reply.group?).ok()
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::error::ChangeError;
-use crate::group::{GroupInner, require_leader};
+use crate::group::{GroupInner, require_leading_replica};
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::status::Health;
@@ -27,7 +27,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             let Some((replica_id, leader)) = unlisted_replica(&node, group) else { continue };
             // A leader may create a replica with the same id right after its answer. The lock orders that after the
             // deletion.
-            let guard = node.replica_lock.lock().await;
+            let guard = node.replica_open_close_lock.lock().await;
             let request = node.send_admin(&leader, group.partition, Action::IsMember(replica_id), REPLY_TIMEOUT);
             let Some(reply) = node.stop.run_until_cancelled(request).await else { return };
             if reply.is_ok_and(|reply| reply.has_result(AdminResult::No))
@@ -54,9 +54,9 @@ fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member
 
 /// Handles [`Action::IsMember`]. The answer `false` is final: the replica has no part in the group.
 pub(crate) async fn is_member(group: &GroupInner, replica_id: u64) -> Result<bool, ChangeError> {
-    let _guard = group.new_replica_lock.try_lock().map_err(|_| ChangeError::Busy)?;
+    let _guard = group.replica_joining_lock.try_lock().map_err(|_| ChangeError::Busy)?;
     membership::confirm_leadership(group).await?;
-    let (_, raft_metrics) = require_leader(group)?;
+    let (_, raft_metrics) = require_leading_replica(group)?;
     let memberships = [&raft_metrics.membership_config, &raft_metrics.committed_membership_config];
     Ok(memberships.iter().any(|membership| membership.get_node(&replica_id).is_some()))
 }

@@ -12,7 +12,7 @@ use openraft::RaftMetrics;
 
 use crate::error::ChangeError;
 use crate::group::GroupInner;
-use crate::group::transfer::{transfer_candidates, transfer_leadership};
+use crate::group::transfer::{transfer_candidates_by_lag, transfer_leadership};
 use crate::metrics;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
@@ -44,7 +44,7 @@ pub(crate) async fn best_successor(
     group: &GroupInner,
     raft_metrics: &RaftMetrics<TypeConfig>,
 ) -> Option<Member> {
-    for (_, member) in transfer_candidates(group, raft_metrics) {
+    for (_, member) in transfer_candidates_by_lag(group, raft_metrics) {
         if agrees_to_lead(node, group, &member).await {
             return Some(member);
         }
@@ -74,7 +74,7 @@ pub(crate) async fn transfer_all_leaderships(node: &Arc<NodeInner>) -> Vec<u32> 
 /// that this node still leads.
 pub(crate) fn drain_before_shutdown(node: &Arc<NodeInner>) -> BoxFuture<'_, Vec<u32>> {
     async move {
-        node.set_draining(true);
+        node.set_draining_leadership(true);
         let timing = &node.config.timing;
         let mut was_done = false;
         let mut successor_seen_at = Instant::now();
@@ -120,13 +120,13 @@ async fn has_successor(node: &Arc<NodeInner>, group: &GroupInner) -> bool {
 /// Once a second until the node stops: updates gauges, finishes interrupted membership changes, moves leaders, and
 /// closes unused connections.
 pub(crate) async fn run(node: Arc<NodeInner>) {
-    (0..node.config.partitions).for_each(metrics::start_at_zero);
+    (0..node.config.partitions).for_each(metrics::init_partition_counters);
     // For each group that this node leads: the term, and when this task first saw it.
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut interval = tokio::time::interval(Duration::from_secs(1));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // The candidacy is whether this node is fit and willing to lead.
-    let mut candidacy = node.candidacy.subscribe();
+    let mut candidacy = node.willingness_to_lead.subscribe();
     loop {
         tokio::select! {
             () = node.stop.cancelled() => return,
@@ -143,8 +143,8 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
             .map(|group| group.compaction_backlog())
             .fold(CompactionBacklog::default(), CompactionBacklog::plus);
         metrics::set_store_gauges(
-            node.store_resources.write_buffer_bytes(),
-            node.store_resources.cache_bytes(),
+            node.store_resources.write_buffer_used_bytes(),
+            node.store_resources.cache_used_bytes(),
             backlog,
         );
         let mut preferred_leaders = None;
@@ -243,7 +243,7 @@ async fn ready_voter_on(
     if wanted == node.id() {
         return None;
     }
-    let (_, member) = transfer_candidates(group, raft_metrics)
+    let (_, member) = transfer_candidates_by_lag(group, raft_metrics)
         .into_iter()
         .find(|(lag, member)| member.node == wanted && *lag == 0)?;
     agrees_to_lead(node, group, &member).await.then_some(member)

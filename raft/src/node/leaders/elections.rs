@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use raft_tuning::fitness::Candidacy;
+use raft_tuning::fitness::WillingnessToLead;
 use raft_tuning::leadership::{HeartbeatSchedule, should_pause_appends};
 
 use crate::node::host::NodeInner;
@@ -19,18 +19,18 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let timing = &node.config.timing;
     let mut unfit_since = None;
     let mut heartbeats = HeartbeatSchedule::default();
-    while let Some(tick_delay) = node.stop.run_until_cancelled(node.ticker.wait_for_tick(timing.heartbeat)).await {
-        heartbeats.record_tick(timing, tick_delay);
+    while let Some(tick_lateness) = node.stop.run_until_cancelled(node.ticker.wait_for_tick(timing.heartbeat)).await {
+        heartbeats.record_tick(timing, tick_lateness);
         let avoids_leadership = node.avoids_leadership();
-        let is_unfit = *node.candidacy.borrow() == Candidacy::Unfit;
+        let is_unfit = *node.willingness_to_lead.borrow() == WillingnessToLead::Unfit;
         unfit_since = is_unfit.then(|| unfit_since.unwrap_or_else(Instant::now));
         let unfit_for = unfit_since.map(|since| since.elapsed()).unwrap_or_default();
-        let write_latency = node.write_latency();
+        let write_latency = node.log_write_latency();
         for group in &node.groups {
             let Ok(replica) = group.running_replica() else { continue };
             // A late tick shows that this node stalled, which must not count as silence of the leader.
-            if tick_delay >= timing.heartbeat {
-                replica.leader_contact.discount_own_stall(tick_delay);
+            if tick_lateness >= timing.heartbeat {
+                replica.leader_contact.discount_own_stall(tick_lateness);
             }
             let we_lead = group.leadership.borrow().we_lead;
             if we_lead {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use openraft_rt::WatchReceiver;
 
 use crate::group::GroupInner;
-use crate::group::placement::GroupView;
+use crate::group::placement::KnownLeaderAndMembers;
 use crate::net::TrafficLane;
 use crate::node::host::NodeInner;
 use crate::types::node_of_replica;
@@ -18,7 +18,7 @@ use crate::wire::frame::Body;
 use crate::wire::{self, Frame};
 
 /// How many heartbeats pass before a leader repeats its hints.
-const REPEAT_HEARTBEATS: u32 = 3;
+const HEARTBEATS_BETWEEN_HINTS: u32 = 3;
 
 /// Records the hints of another node.
 pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String> {
@@ -26,7 +26,7 @@ pub(crate) fn receive(node: &NodeInner, hints: wire::Hints) -> Result<(), String
         let partition = view.partition;
         let group = node.groups.get(partition as usize);
         let group = group.ok_or_else(|| format!("there is no partition {partition} here"))?;
-        group.record_leader_hint(GroupView::try_from(view).map_err(|error| error.to_string())?);
+        group.record_leader_hint(KnownLeaderAndMembers::try_from(view).map_err(|error| error.to_string())?);
     }
     Ok(())
 }
@@ -36,12 +36,12 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut sent_versions = Vec::new();
     let mut ticks_since_sent = 0;
     while node.stop.run_until_cancelled(node.ticker.wait_for_tick(node.config.timing.heartbeat)).await.is_some() {
-        let led_groups: Vec<(&GroupInner, GroupView)> =
+        let led_groups: Vec<(&GroupInner, KnownLeaderAndMembers)> =
             node.groups.iter().filter_map(|group| Some((&**group, own_hint(group)?))).collect();
         let versions: Vec<_> =
             led_groups.iter().map(|(group, view)| (group.partition, view.term, *view.membership.log_id())).collect();
         ticks_since_sent += 1;
-        if versions != sent_versions || ticks_since_sent >= REPEAT_HEARTBEATS {
+        if versions != sent_versions || ticks_since_sent >= HEARTBEATS_BETWEEN_HINTS {
             sent_versions = versions;
             ticks_since_sent = 0;
             send(&node, led_groups);
@@ -51,7 +51,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
 }
 
 /// Returns the hint about a group that this node leads with a majority.
-fn own_hint(group: &GroupInner) -> Option<GroupView> {
+fn own_hint(group: &GroupInner) -> Option<KnownLeaderAndMembers> {
     let (term, we_lead) = {
         let leadership = group.leadership.borrow();
         (leadership.term, leadership.we_lead)
@@ -61,15 +61,16 @@ fn own_hint(group: &GroupInner) -> Option<GroupView> {
     }
     let replica = group.running_replica().ok()?;
     let membership = replica.raft.server_metrics().borrow_watched().committed_membership_config.clone();
-    let view = GroupView { term, leader_node: node_of_replica(replica.id), membership };
+    let view = KnownLeaderAndMembers { term, leader_node: node_of_replica(replica.id), membership };
     view.membership.get_node(&replica.id).is_some().then_some(view)
 }
 
-fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, GroupView)>) {
+fn send(node: &NodeInner, led_groups: Vec<(&GroupInner, KnownLeaderAndMembers)>) {
     // Every node has a replica of partition 0, so its members are all nodes of the cluster.
     let Some(members) = node.groups[0].best_known_membership() else { return };
-    let is_voter =
-        |view: &GroupView, node: u64| view.membership.voter_ids().any(|voter| node_of_replica(voter) == node);
+    let is_voter = |view: &KnownLeaderAndMembers, node: u64| {
+        view.membership.voter_ids().any(|voter| node_of_replica(voter) == node)
+    };
     if led_groups.iter().all(|(_, view)| members.nodes().all(|(_, member)| is_voter(view, member.node))) {
         return;
     }

@@ -5,8 +5,8 @@
 //! node, times its own disk, and sends the results to all of them as a [`Report`]. Every node applies the same rule to
 //! these reports (`verdict`), and so knows whether it must give up its leaderships without asking a coordinator.
 //!
-//! The caller sends the probes, and calls [`FitnessMonitor::end_round`] every [`Timing::round_trip_max`]. Time is
-//! counted in rounds, so a node that was suspended does not blame the others for its absence.
+//! The caller sends the probes, and calls [`FitnessMonitor::end_round`] every [`Timing::tolerable_round_trip_max`].
+//! Time is counted in rounds, so a node that was suspended does not blame the others for its absence.
 //!
 //! A disk or a link must exceed its limit for 1.5 s, or repeatedly for more than a third of the time. A round trip may
 //! take up to 3 s longer if a node is busy, or if all nodes are far apart. If all nodes are equally slow, none is
@@ -26,7 +26,7 @@ use report::Suspicion;
 pub use verdict::UnfitCause;
 
 /// The most rounds that a probe may take, however busy the nodes are.
-pub const PROBE_ROUNDS_MAX: u32 = 12;
+pub const PROBE_TIMEOUT_ROUNDS_MAX: u32 = 12;
 /// The rounds for which a report counts. The report of a node that has failed must expire before that failure can make
 /// any node unfit.
 const REPORT_VALID_ROUNDS: u64 = 7;
@@ -54,7 +54,7 @@ pub struct LocalState {
 
 /// Whether a node should lead partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Candidacy {
+pub enum WillingnessToLead {
     Willing,
     /// It transfers its leaderships, and leads only the partitions that no other node can.
     Reluctant,
@@ -74,7 +74,7 @@ pub struct FitnessMonitor {
     own_id: u64,
     round_ms: u64,
     round: u64,
-    skips_probes: bool,
+    skips_probes_this_round: bool,
     own_report: Report,
     /// A score that rises in each round with slow writes, and falls in the others.
     disk_suspicion: Suspicion,
@@ -109,10 +109,10 @@ impl FitnessMonitor {
     pub fn new(own_id: u64, process_id: u64, timing: &Timing) -> FitnessMonitor {
         FitnessMonitor {
             own_id,
-            round_ms: millis(timing.round_trip_max()).max(1),
+            round_ms: millis(timing.tolerable_round_trip_max()).max(1),
             round: 0,
-            skips_probes: false,
-            own_report: Report { process_id, ..Report::default() },
+            skips_probes_this_round: false,
+            own_report: Report { process_instance_id: process_id, ..Report::default() },
             disk_suspicion: Suspicion::default(),
             peers: BTreeMap::new(),
             findings: BTreeMap::new(),
@@ -138,13 +138,13 @@ impl FitnessMonitor {
 
     /// Returns whether the current round needs no probes. Probes are much of an idle node's cost, so it sends them only
     /// in every second round while it has nothing to report.
-    pub fn skips_probes(&self) -> bool {
-        self.skips_probes
+    pub fn skips_probes_this_round(&self) -> bool {
+        self.skips_probes_this_round
     }
 
     pub fn record_report(&mut self, node: u64, report: Report) {
         let Some(peer) = self.peers.get_mut(&node) else { return };
-        if peer.report.as_ref().is_none_or(|previous| previous.process_id != report.process_id) {
+        if peer.report.as_ref().is_none_or(|previous| previous.process_instance_id != report.process_instance_id) {
             // The node has just started. The probes that it missed while it was down say nothing about its links.
             *peer = Peer::new(self.round);
             self.findings.remove(&node);
@@ -164,9 +164,9 @@ impl FitnessMonitor {
         self.measure_links(local.task_delay);
         self.measure_disk(local.write_latency);
         self.update_findings(local);
-        self.skips_probes = self.is_uneventful();
+        self.skips_probes_this_round = self.is_uneventful();
         self.round += 1;
-        if self.candidacy() == Candidacy::Unfit {
+        if self.willingness_to_lead() == WillingnessToLead::Unfit {
             self.recovered_round = self.round + RECOVERY_ROUNDS;
         }
         self.round
@@ -194,12 +194,12 @@ impl FitnessMonitor {
             let their_delay_ms = peer.recent_report(self.round).map_or(0, |report| report.task_delay_ms);
             let busy_ms = their_delay_ms.max(self.own_report.task_delay_ms).saturating_mul(TASK_SWITCHES_PER_PROBE);
             let excused_rounds =
-                (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_ROUNDS_MAX.into());
+                (busy_ms.saturating_add(best_link_ms * 2) / self.round_ms).min(PROBE_TIMEOUT_ROUNDS_MAX.into());
             // The number of rounds since the newest probe that each port has answered.
             let [peer_port, client_port] = peer.answered_rounds.map(|answered| self.round - answered);
             // A leader's lease does not depend on the client port, so that port may take twice as long.
             let is_late = peer_port > excused_rounds || client_port > excused_rounds + 1;
-            peer.link_suspicion.record_round(is_late && !self.skips_probes);
+            peer.link_suspicion.record_round(is_late && !self.skips_probes_this_round);
         }
         self.own_report.link_suspicions =
             self.peers.iter().map(|(node, peer)| (*node, peer.link_suspicion.0)).collect();
@@ -245,14 +245,14 @@ impl FitnessMonitor {
         (finding.rounds >= rounds_needed).then_some(finding.cause)
     }
 
-    pub fn candidacy(&self) -> Candidacy {
+    pub fn willingness_to_lead(&self) -> WillingnessToLead {
         match self.unfit_cause(self.own_id) {
             // If the other nodes are down, a node that seems cut off must be able to lead as soon as one returns.
-            Some(cause) if cause != UnfitCause::CutOff => Candidacy::Unfit,
+            Some(cause) if cause != UnfitCause::CutOff => WillingnessToLead::Unfit,
             _ if self.round < self.recovered_round || UnfitCause::self_reported(&self.own_report).is_some() => {
-                Candidacy::Reluctant
+                WillingnessToLead::Reluctant
             }
-            _ => Candidacy::Willing,
+            _ => WillingnessToLead::Willing,
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub struct Report {
     /// A number that changes when the node restarts.
     #[prost(fixed64, tag = "1")]
-    pub(super) process_id: u64,
+    pub(super) process_instance_id: u64,
     /// The `Suspicion` of the network link to each other node.
     #[prost(btree_map = "uint64, uint32", tag = "2")]
     pub(super) link_suspicions: BTreeMap<u64, u32>,

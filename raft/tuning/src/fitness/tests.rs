@@ -55,7 +55,7 @@ impl Cluster {
                     if self.node(from).unfit_cause(to).is_some() && !self.blamed.contains(&to) {
                         self.blamed.push(to);
                     }
-                    if self.node(from).skips_probes() {
+                    if self.node(from).skips_probes_this_round() {
                         continue;
                     }
                     for port in [Port::Peer, Port::Client] {
@@ -68,7 +68,7 @@ impl Cluster {
             let arrived: Vec<Probe> = self.probes.extract_if(.., |probe| probe.arrival <= self.now).collect();
             for probe in arrived {
                 let sender = self.node(probe.from);
-                let round_trip = Timing::default().round_trip_max() * (sender.round - probe.round) as u32;
+                let round_trip = Timing::default().tolerable_round_trip_max() * (sender.round - probe.round) as u32;
                 sender.record_answer(probe.to, probe.port, probe.round, round_trip + distance);
                 if probe.port == Port::Peer {
                     self.node(probe.to).record_report(probe.from, probe.request);
@@ -106,9 +106,9 @@ fn a_fault_of_either_port_in_either_direction_is_blamed_on_its_node() {
                 cluster.run(12, |from, to, port| if [from, to][end] == sick && port == bad_port { delay } else { 0 });
                 cluster.assert_all_blame(sick, UnfitCause::Network);
                 cluster.run(16, healthy);
-                assert_eq!(cluster.node(sick).candidacy(), Candidacy::Reluctant);
+                assert_eq!(cluster.node(sick).willingness_to_lead(), WillingnessToLead::Reluctant);
                 cluster.run(RECOVERY_ROUNDS, healthy);
-                assert_eq!(cluster.node(sick).candidacy(), Candidacy::Willing);
+                assert_eq!(cluster.node(sick).willingness_to_lead(), WillingnessToLead::Willing);
                 assert_eq!(cluster.blamed, [sick]);
             }
         }
@@ -161,7 +161,7 @@ fn a_hung_disk_and_a_wrong_clock_are_named() {
         cluster.states[1].has_wrong_clock = cause == UnfitCause::Clock;
         cluster.run(10, healthy);
         cluster.assert_all_blame(2, cause);
-        assert_eq!(cluster.node(2).candidacy(), Candidacy::Unfit);
+        assert_eq!(cluster.node(2).willingness_to_lead(), WillingnessToLead::Unfit);
     }
 }
 
@@ -175,7 +175,7 @@ fn nothing_changes_if_all_nodes_are_slow_or_one_is_busy() {
     cluster.states[0].task_delay = SECOND / 5;
     cluster.run(40, links_of(1, 3));
     assert_eq!(cluster.blamed, []);
-    assert!(cluster.monitors.iter().all(|monitor| monitor.candidacy() == Candidacy::Willing));
+    assert!(cluster.monitors.iter().all(|monitor| monitor.willingness_to_lead() == WillingnessToLead::Willing));
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn the_survivors_of_a_placed_cluster_stay_fit() {
 #[test]
 fn the_encoding_is_stable() {
     let report = Report {
-        process_id: 1,
+        process_instance_id: 1,
         link_suspicions: [(2, 9)].into(),
         task_delay_ms: 3,
         write_latency_ms: 4,

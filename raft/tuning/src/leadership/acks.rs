@@ -11,10 +11,10 @@ use std::time::Duration;
 use openraft::RaftMetrics;
 use parking_lot::Mutex;
 
-use super::{LeaseClock, is_elected_leader};
+use super::{TypeConfigWithClock, is_elected_leader};
 
 /// The newest term in which this replica was acknowledged, and the acknowledged send time of each follower in it.
-/// All times are values of [`LeaseClock::uptime`].
+/// All times are values of [`TypeConfigWithClock::uptime`].
 #[derive(Debug, Default)]
 pub struct FollowerAcks(Mutex<TermAcks>);
 
@@ -41,7 +41,7 @@ impl FollowerAcks {
     /// if it is not the leader or was never acknowledged.
     pub(super) fn last_quorum_time(
         &self,
-        raft_metrics: &RaftMetrics<impl LeaseClock>,
+        raft_metrics: &RaftMetrics<impl TypeConfigWithClock>,
         now: Duration,
     ) -> Option<Duration> {
         if !is_elected_leader(raft_metrics) {

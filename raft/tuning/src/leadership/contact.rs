@@ -126,7 +126,7 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
     }
 
     /// Returns whether any lease that this replica granted before its restart has expired.
-    pub fn may_be_elected(&self) -> bool {
+    pub fn has_pre_restart_lease_expired(&self) -> bool {
         !self.may_have_granted_lease || self.started_at.elapsed() >= self.timing.follower_lease()
     }
 
@@ -137,7 +137,7 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
     /// processed yet. A leadership transfer is exempt from both rules.
     pub fn may_vote(&self, term: u64, is_transfer: bool) -> bool {
         is_transfer
-            || (self.may_be_elected()
+            || (self.has_pre_restart_lease_expired()
                 && self.time_since_last_message(term).is_none_or(|silence| silence >= self.timing.follower_lease()))
     }
 
@@ -150,7 +150,7 @@ impl<I: openraft_rt::Instant> LeaderContact<I> {
             .lock()
             .as_ref()
             .is_none_or(|last_message| last_message.has_timed_out(&self.timing, extra_wait, I::now()));
-        has_timed_out && self.last_led_at.lock().elapsed() >= extra_wait && self.may_be_elected()
+        has_timed_out && self.last_led_at.lock().elapsed() >= extra_wait && self.has_pre_restart_lease_expired()
     }
 }
 

@@ -9,10 +9,10 @@ use openraft::storage::RaftStateMachine;
 use openraft::{Raft, RaftMetrics, ReadPolicy};
 use openraft_rt::WatchReceiver;
 
-use super::{FollowerAcks, LeaseClock};
+use super::{FollowerAcks, TypeConfigWithClock};
 
 /// The lease of one replica, which is valid only while it leads.
-pub struct Lease<C: LeaseClock, M: RaftStateMachine<C>> {
+pub struct Lease<C: TypeConfigWithClock, M: RaftStateMachine<C>> {
     pub raft: Raft<C, M>,
     pub acks: Arc<FollowerAcks>,
     /// The newest term in which the replica started a leadership transfer.
@@ -21,7 +21,7 @@ pub struct Lease<C: LeaseClock, M: RaftStateMachine<C>> {
     pub duration: Duration,
 }
 
-impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
+impl<C: TypeConfigWithClock, M: RaftStateMachine<C>> Lease<C, M> {
     /// Returns whether the replica leads and a majority acknowledged it so recently that no other replica can lead yet.
     pub fn is_valid(&self) -> bool {
         let metrics = self.raft.metrics();
@@ -69,7 +69,7 @@ impl<C: LeaseClock, M: RaftStateMachine<C>> Lease<C, M> {
 
 /// Returns whether a leader cannot be transferring its leadership. Followers elect a transfer target regardless of the
 /// lease, and the leader may not learn of it.
-fn is_not_transferring(raft_metrics: &RaftMetrics<impl LeaseClock>, last_transfer_term: u64) -> bool {
+fn is_not_transferring(raft_metrics: &RaftMetrics<impl TypeConfigWithClock>, last_transfer_term: u64) -> bool {
     // openraft starts a transfer by itself when a leader has committed its own removal.
     let is_member = raft_metrics.membership_config.membership().get_node(&raft_metrics.id).is_some();
     is_member && last_transfer_term < raft_metrics.vote.leader_id.term
@@ -86,7 +86,7 @@ mod tests {
 
     openraft::declare_raft_types!(TypeConfig: Node = EmptyNode, LeaderId = LeaderId<u64, u64>);
 
-    impl LeaseClock for TypeConfig {
+    impl TypeConfigWithClock for TypeConfig {
         fn uptime() -> Duration {
             Duration::ZERO
         }

@@ -24,7 +24,7 @@ pub use heartbeats::{HeartbeatSchedule, await_reply_or_heartbeat_ack, should_pau
 pub use lease::Lease;
 
 /// An openraft type configuration with Bosingak's ids, and with a clock for the lease.
-pub trait LeaseClock:
+pub trait TypeConfigWithClock:
     RaftTypeConfig<NodeId = u64, Term = u64, LeaderId = LeaderId<u64, u64>, Vote = Vote<LeaderId<u64, u64>>>
 {
     /// Returns the time since boot. It must include suspends, or a leader that was suspended for an hour would still
@@ -34,12 +34,12 @@ pub trait LeaseClock:
 
 /// Enables or disables a replica's elections, and with them openraft's timer. Nothing else needs that timer, so a
 /// replica with a leader sleeps between messages.
-pub fn allow_elections<C: LeaseClock>(raft: &Raft<C, impl RaftStateMachine<C>>, is_allowed: bool) {
+pub fn allow_elections<C: TypeConfigWithClock>(raft: &Raft<C, impl RaftStateMachine<C>>, is_allowed: bool) {
     raft.runtime_config().elect(is_allowed);
     raft.runtime_config().tick(is_allowed);
 }
 
 /// Returns whether the metrics belong to a leader that a majority elected.
-pub fn is_elected_leader(metrics: &RaftMetrics<impl LeaseClock>) -> bool {
+pub fn is_elected_leader(metrics: &RaftMetrics<impl TypeConfigWithClock>) -> bool {
     metrics.state.is_leader() && metrics.current_leader == Some(metrics.id) && metrics.vote.committed
 }

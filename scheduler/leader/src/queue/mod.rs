@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use scheduler::lane::Generation;
 
-use crate::entry::Commands;
+use crate::entry::EncodedCommands;
 
 /// Number of waiting commands that causes an entry at once, even while other entries are in flight.
 const FULL_BATCH_COMMANDS: usize = 128;
@@ -34,9 +34,9 @@ pub struct Limits {
 #[derive(Debug)]
 pub struct QueuedCommands<R> {
     /// Commands that go into the same entry.
-    pub commands: Commands,
+    pub commands: EncodedCommands,
     /// Receives one reply per command.
-    pub reply: R,
+    pub reply_to: R,
 }
 
 /// The waiting commands of one partition, in arrival order.
@@ -86,15 +86,15 @@ impl<R> Queue<R> {
 
     /// Returns whether `more` must be rejected. An empty queue accepts any size, so that no command is rejected
     /// forever.
-    pub fn is_full(&self, more: &Commands) -> bool {
-        self.bytes + more.bytes() > self.limits.queue_bytes_max && !self.waiting.is_empty()
+    pub fn lacks_room_for(&self, more: &EncodedCommands) -> bool {
+        self.bytes + more.encoded_len() > self.limits.queue_bytes_max && !self.waiting.is_empty()
     }
 
     /// Adds commands, and returns whether the caller must wake the proposer.
-    pub fn push(&mut self, commands: Commands, reply: R) -> bool {
+    pub fn push(&mut self, commands: EncodedCommands, reply: R) -> bool {
         self.command_count += commands.count();
-        self.bytes += commands.bytes();
-        self.waiting.push_back(QueuedCommands { commands, reply });
+        self.bytes += commands.encoded_len();
+        self.waiting.push_back(QueuedCommands { commands, reply_to: reply });
         self.has_full_batch() && std::mem::take(&mut self.batch_wakes_proposer)
     }
 
@@ -119,7 +119,7 @@ impl<R> Queue<R> {
     }
 
     /// Empties the queue after leadership is lost. The caller must reject the returned commands.
-    pub fn clear(&mut self) -> VecDeque<QueuedCommands<R>> {
+    pub fn take_all_for_rejection(&mut self) -> VecDeque<QueuedCommands<R>> {
         std::mem::replace(self, Queue::new(self.limits)).waiting
     }
 
@@ -127,7 +127,7 @@ impl<R> Queue<R> {
     /// number. Otherwise an overloaded leader would only process abandoned requests.
     pub fn drop_abandoned(&mut self, is_abandoned: impl Fn(&R) -> bool) -> usize {
         let before = self.command_count;
-        while self.waiting.front().is_some_and(|waiting| is_abandoned(&waiting.reply)) {
+        while self.waiting.front().is_some_and(|waiting| is_abandoned(&waiting.reply_to)) {
             self.pop();
         }
         before - self.command_count
@@ -160,10 +160,10 @@ impl<R> Queue<R> {
         let mut bytes = 0;
         let mut generations = 0;
         while let Some(QueuedCommands { commands, .. }) = self.waiting.front() {
-            bytes += commands.bytes();
+            bytes += commands.encoded_len();
             // A generation includes the trigger's place in its entry, and an entry has a limited number of places.
             generations += commands.reserved_generations();
-            if (bytes > self.limits.entry_bytes_max || generations > Generation::COMMANDS_PER_ENTRY_MAX)
+            if (bytes > self.limits.entry_bytes_max || generations > Generation::GENERATIONS_PER_ENTRY_MAX)
                 && !batch.is_empty()
             {
                 break;
@@ -185,7 +185,7 @@ impl<R> Queue<R> {
     fn pop(&mut self) -> Option<QueuedCommands<R>> {
         let waiting = self.waiting.pop_front()?;
         self.command_count -= waiting.commands.count();
-        self.bytes -= waiting.commands.bytes();
+        self.bytes -= waiting.commands.encoded_len();
         Some(waiting)
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of batching, of waking the proposer, and of joining rounds.
 
-use scheduler::command::{Business, Cancel, Kind};
+use scheduler::command::{Business, Cancel, CommandKind};
 
 use super::*;
 
@@ -14,7 +14,7 @@ fn queue(entry_bytes_max: usize) -> Queue<usize> {
 
 /// Adds `count` commands, and returns the numbers (from 1) of those that woke the proposer.
 fn push(queue: &mut Queue<usize>, count: usize) -> Vec<usize> {
-    let cancel = || Commands::of(Kind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
+    let cancel = || EncodedCommands::of(CommandKind::Cancel(Cancel { id: "abcdef".into(), ..Default::default() }));
     (1..=count).filter(|number| queue.push(cancel(), *number)).collect()
 }
 
@@ -49,9 +49,9 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
     push(&mut queue, 200);
     let entries: Vec<_> = std::iter::from_fn(|| entry(&mut queue, 0)).collect();
     let bytes =
-        |entry: &Vec<QueuedCommands<usize>>| entry.iter().map(|waiting| waiting.commands.bytes()).sum::<usize>();
+        |entry: &Vec<QueuedCommands<usize>>| entry.iter().map(|waiting| waiting.commands.encoded_len()).sum::<usize>();
     assert_eq!(entries.iter().map(bytes).collect::<Vec<_>>(), [1_020, 1_020, 360]);
-    assert!(entries.iter().flatten().map(|waiting| waiting.reply).eq(1..=200));
+    assert!(entries.iter().flatten().map(|waiting| waiting.reply_to).eq(1..=200));
     assert_eq!(queue.bytes(), 0);
 }
 
@@ -60,10 +60,10 @@ fn entries_are_bounded_by_bytes_and_keep_the_order() {
 #[test]
 fn an_entry_has_room_for_the_triggers_of_its_commands() {
     let mut queue = queue(1 << 20);
-    for number in 0..Generation::COMMANDS_PER_ENTRY_MAX {
-        queue.push(Commands::of(Kind::Business(Business::default())), number);
+    for number in 0..Generation::GENERATIONS_PER_ENTRY_MAX {
+        queue.push(EncodedCommands::of(CommandKind::Business(Business::default())), number);
     }
-    assert_eq!(next(&mut queue, 0), Some(Generation::COMMANDS_PER_ENTRY_MAX / 8));
+    assert_eq!(next(&mut queue, 0), Some(Generation::GENERATIONS_PER_ENTRY_MAX / 8));
 }
 
 /// Fails if a full batch does not wake the proposer, or if every command wakes it.

@@ -40,7 +40,7 @@ use std::time::Duration;
 use scheduler::time::{Delay, Timestamp};
 
 /// Number of calls from which a round counts as busy, so that the next one lingers.
-pub const BUSY_ROUND_CALLS: usize = 4;
+pub const BUSY_ROUND_CALLS_MIN: usize = 4;
 /// How long each call of an undecided round may hold back the next round.
 const HOLD_PER_CALL: Duration = Duration::from_millis(1);
 /// The longest hold of an undecided round, and the longest time for which a round lingers.
@@ -74,7 +74,7 @@ pub struct Rounds<P> {
 }
 
 impl<P> Rounds<P> {
-    /// `busy_round_calls` is [`BUSY_ROUND_CALLS`], or fewer to test lingering under light load.
+    /// `busy_round_calls` is [`BUSY_ROUND_CALLS_MIN`], or fewer to test lingering under light load.
     pub fn new(busy_round_calls: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
         Rounds {
@@ -97,7 +97,7 @@ impl<P> Rounds<P> {
     }
 
     /// Records when a partition will propose its next entry to fire triggers.
-    pub fn expect_firing(&mut self, partition: u32, at: Timestamp) {
+    pub fn record_next_firing_time(&mut self, partition: u32, at: Timestamp) {
         self.next_firings.insert(partition, at);
     }
 

@@ -8,7 +8,7 @@ const fn ms(count: u64) -> Duration {
 
 /// Returns rounds in which one with `calls` calls began at 100 ms. A partition is represented by its number of calls.
 fn after_round_of(calls: usize) -> Rounds<usize> {
-    let mut rounds = Rounds::new(BUSY_ROUND_CALLS);
+    let mut rounds = Rounds::new(BUSY_ROUND_CALLS_MIN);
     rounds.join(calls);
     assert_eq!(start(&mut rounds, 100), [calls], "an idle node proposes at once");
     rounds
@@ -81,7 +81,7 @@ fn only_the_first_entry_of_the_latest_round_ends_it() {
 
 /// Returns rounds in which one partition was deferred at 100 ms, and another at 120 ms.
 fn with_two_deferred() -> Rounds<usize> {
-    let mut rounds = Rounds::new(BUSY_ROUND_CALLS);
+    let mut rounds = Rounds::new(BUSY_ROUND_CALLS_MIN);
     rounds.defer(ms(100), 1);
     rounds.defer(ms(120), 2);
     rounds
@@ -114,17 +114,17 @@ fn other_commands_never_wait_for_a_deferral() {
 
 #[test]
 fn only_a_firing_in_the_near_future_is_worth_a_deferral() {
-    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS);
-    rounds.expect_firing(0, Timestamp::from_millis(1_000));
-    rounds.expect_firing(1, Timestamp::from_millis(9_000));
+    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS_MIN);
+    rounds.record_next_firing_time(0, Timestamp::from_millis(1_000));
+    rounds.record_next_firing_time(1, Timestamp::from_millis(9_000));
     let allows_deferral = [900, 960, 1_001].map(|now| rounds.allows_deferral(Timestamp::from_millis(now)));
     assert_eq!(allows_deferral, [false, true, false]);
 }
 
 #[test]
 fn nothing_is_deferred_for_a_second_after_a_delivery_whose_report_cannot_wait() {
-    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS);
-    rounds.expect_firing(0, Timestamp::from_millis(1_510));
+    let mut rounds = Rounds::<usize>::new(BUSY_ROUND_CALLS_MIN);
+    rounds.record_next_firing_time(0, Timestamp::from_millis(1_510));
     rounds.suspend_deferrals(Timestamp::from_millis(500));
     assert!(!rounds.allows_deferral(Timestamp::from_millis(1_499)));
     assert!(rounds.allows_deferral(Timestamp::from_millis(1_500)));

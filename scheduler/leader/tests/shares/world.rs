@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use leader::driver::{Driver, Proposal};
-use leader::dues::AppliedEntry;
-use leader::rows::StoreRows;
+use leader::due_times::AppliedEntry;
+use leader::rows::StoreAsRowSource;
 use prost::Message as _;
-use scheduler::command::{Command, Entry, Kind, Schedule, SetTopic, Share, TopicSettings, When};
-use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Hello, Origin, Outcome, SessionId, Term, WorkResult};
+use scheduler::command::{Command, CommandKind, Entry, Schedule, SetTopic, Share, TopicSettings, When};
+use scheduler::dispatcher::{
+    Action, Config, ExecutorLeaseRef, Hello, OutcomeSender, ProposalResult, ReportedOutcome, SessionId, TermStart,
+    WorkResult,
+};
 use scheduler::domain::NoDomain;
 use scheduler::lane::{Class, LaneId, TopicId};
 use scheduler::machine::Machine;
@@ -19,7 +22,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::read;
 use scheduler::record::{Topic, default_topic_settings};
 use scheduler::reply::Reply;
-use scheduler::shares::{Assignment, Coordinator, Report, rate_units};
+use scheduler::shares::{Coordinator, ShareAssignment, ShareReport, total_rate_units};
 use scheduler::time::{Now, Timestamp, Uptime};
 use scheduler::upgrade::{FEATURE_LEVEL, LEVEL_0_3};
 
@@ -54,7 +57,7 @@ struct Partition {
     driver: Driver,
     term: u64,
     /// Proposals that are not committed, each with the time of its commit.
-    log: VecDeque<(u64, Proposal, Kind)>,
+    log: VecDeque<(u64, Proposal, CommandKind)>,
     stream: Option<SessionId>,
     /// When the executor with streams finds this leader.
     hello_at: u64,
@@ -69,8 +72,13 @@ impl Partition {
         let machine = Machine::open(NoDomain, &store).unwrap();
         let (first_index, watermark) = (machine.applied_index() + 1, machine.watermark());
         let config = Config { partition: number as u32, ..Config::default() };
-        let mut driver = Driver::new(config, Term { epoch, term, first_index, watermark }, at(now), Duration::ZERO);
-        driver.begin(at(now), watermark, read::topics(&store).unwrap());
+        let mut driver = Driver::new(
+            config,
+            TermStart { epoch, term, first_index, watermark_at_start: watermark },
+            at(now),
+            Duration::ZERO,
+        );
+        driver.start_with_topics(at(now), watermark, read::topics(&store).unwrap());
         let log = VecDeque::new();
         Partition {
             machine,
@@ -85,7 +93,7 @@ impl Partition {
         }
     }
 
-    fn commit(&mut self, now: u64, level: u32, kinds: Vec<Kind>) -> Vec<Reply> {
+    fn commit(&mut self, now: u64, level: u32, kinds: Vec<CommandKind>) -> Vec<Reply> {
         let commands = kinds.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let (index, entry) =
             (self.machine.applied_index() + 1, Entry { time: now, commands, feature_level: level }.encode_to_vec());
@@ -106,13 +114,13 @@ impl Partition {
 #[derive(Clone)]
 enum Message {
     /// A report, with the term of the coordinator that it was sent to.
-    Report(u64, Report),
-    Assignment(Assignment),
+    Report(u64, ShareReport),
+    Assignment(ShareAssignment),
 }
 
 struct Job {
     partition: usize,
-    lease: HeldLease,
+    lease: ExecutorLeaseRef,
     is_polled: bool,
     ends_at: u64,
     /// Whether the next leader need not count it: it began without a limit, or its trigger was delivered again.
@@ -122,7 +130,7 @@ struct Job {
 /// A job that waits to run alone. Its executor learns of a lost lease only from the claim.
 struct Suspect {
     partition: usize,
-    lease: HeldLease,
+    lease: ExecutorLeaseRef,
     is_polled: bool,
     claims_at: u64,
 }
@@ -211,7 +219,7 @@ impl World {
             let delay = self.delay();
             self.run(delay);
             let (namespace, topic, settings) = ("shop".into(), "mail".into(), Some(self.settings.clone()));
-            let command = Kind::SetTopic(SetTopic { namespace, topic, version: self.version, settings });
+            let command = CommandKind::SetTopic(SetTopic { namespace, topic, version: self.version, settings });
             assert_eq!(self.partitions[number].commit(self.now, self.level, vec![command]), [Reply::Done]);
         }
         self.tokens = u64::MAX;
@@ -241,7 +249,7 @@ impl World {
         let trigger = |number| {
             let (namespace, topic, when) = ("shop".into(), "mail".into(), Some(When::At(self.now)));
             let id = format!("job-{number}");
-            Kind::Schedule(Schedule { namespace, id, topic, when, priority: 1, ..Schedule::default() })
+            CommandKind::Schedule(Schedule { namespace, id, topic, when, priority: 1, ..Schedule::default() })
         };
         let triggers = (self.scheduled..self.scheduled + count).map(trigger).collect();
         self.scheduled += count;
@@ -291,7 +299,7 @@ impl World {
         for _ in 0..ms / STEP_MS {
             self.now += STEP_MS;
             let rate = self.settings.rate_per_second_total;
-            let capacity = u64::from(rate_units(rate)) * 1_000;
+            let capacity = u64::from(total_rate_units(rate)) * 1_000;
             self.tokens = self.tokens.saturating_add(u64::from(rate) * STEP_MS).min(capacity);
             self.carry_messages();
             self.end_jobs();
@@ -323,7 +331,7 @@ impl World {
         assert_eq!(self.share_writes, writes, "seed {seed}: an idle cluster wrote");
         let shares = self.shares();
         let sum = |amount: fn(&Share) -> u32| shares.iter().map(amount).sum::<u32>();
-        let (slots, units) = (self.settings.concurrency_total, rate_units(self.settings.rate_per_second_total));
+        let (slots, units) = (self.settings.concurrency_total, total_rate_units(self.settings.rate_per_second_total));
         assert_eq!(
             (sum(|share| share.concurrency.granted), sum(|share| share.concurrency.reserved)),
             (slots, slots),
@@ -335,7 +343,7 @@ impl World {
     /// Returns the stored shares of the current epoch.
     pub fn shares(&self) -> Vec<Share> {
         let stored = self.partitions.iter().filter_map(|partition| partition.topic()?.share.as_deref());
-        stored.filter(|share| share.epoch == self.epoch).cloned().collect()
+        stored.filter(|share| share.cluster_epoch == self.epoch).cloned().collect()
     }
 
     /// Returns the time that a message or a commit takes in addition to one step.
@@ -388,13 +396,14 @@ impl World {
         let now = self.now;
         for job in self.jobs.extract_if(.., |job| job.ends_at <= now) {
             let Partition { driver, store, stream, is_touched, .. } = &mut self.partitions[job.partition];
-            let outcomes = vec![Outcome { sequence: 0, lease: job.lease, result: WorkResult::success(Bytes::new()) }];
+            let outcomes =
+                vec![ReportedOutcome { sequence: 0, lease: job.lease, result: WorkResult::success(Bytes::new()) }];
             let executor = executor(job.is_polled);
             match stream.filter(|_| !job.is_polled) {
                 Some(session) => driver.dispatcher.grant_credit(at(now), session, 1),
                 None => driver.adopt_reported_leases(at(now), &executor, &outcomes, &*store).unwrap(),
             }
-            driver.dispatcher.report_outcomes(at(now), Origin::Call(0), &executor, outcomes);
+            driver.dispatcher.report_outcomes(at(now), OutcomeSender::Call(0), &executor, outcomes);
             *is_touched = true;
         }
     }
@@ -425,16 +434,16 @@ impl World {
         let (now, partition) = (self.now, &mut self.partitions[number]);
         while partition.log.front().is_some_and(|(at, ..)| *at <= now) {
             let (_, proposal, kind) = partition.log.pop_front().unwrap();
-            let is_share = matches!(kind, Kind::SetShare(_));
+            let is_share = matches!(kind, CommandKind::SetShare(_));
             self.share_writes += usize::from(is_share);
             // The result of a proposal may be unknown, whether or not it was committed.
             let is_unknown = is_share && self.is_faulty && self.random.below(10) == 0;
-            let mut decision = Decision::ProposeAgain;
+            let mut decision = ProposalResult::ProposeAgain;
             if !is_unknown || self.random.below(2) == 0 {
                 let reply = partition.commit(now, self.level, vec![kind]).remove(0);
                 if !is_unknown {
                     decision =
-                        Decision::Applied { index: partition.machine.applied_index(), time: at(now).time, reply };
+                        ProposalResult::Applied { index: partition.machine.applied_index(), time: at(now).time, reply };
                 }
             }
             partition.driver.handle_proposal_result(at(now), Duration::ZERO, proposal, decision);
@@ -449,7 +458,7 @@ impl World {
     fn dispatch(&mut self, number: usize) {
         let accepts_offers = self.idle_after_ms.is_some();
         let (now, partition) = (at(self.now), &mut self.partitions[number]);
-        let (dispatcher, source) = (&mut partition.driver.dispatcher, StoreRows(&partition.store));
+        let (dispatcher, source) = (&mut partition.driver.dispatcher, StoreAsRowSource(&partition.store));
         if self.has_stream && partition.stream.is_none() && partition.hello_at <= self.now {
             let is_own = |job: &Job| job.partition == number && !job.is_polled;
             let held = self.jobs.iter().filter(|&job| is_own(job)).map(|job| job.lease.clone()).collect();
@@ -495,11 +504,17 @@ impl World {
                     for delivery in deliveries {
                         let (row, token) = (delivery.row, delivery.token);
                         let (id, generation, attempt) = (row.id, row.position.generation, row.attempt);
-                        let lease =
-                            HeldLease { namespace: "shop".into(), id, generation, token, attempt, progress: None };
+                        let lease = ExecutorLeaseRef {
+                            namespace: "shop".into(),
+                            id,
+                            generation,
+                            token,
+                            attempt,
+                            progress: None,
+                        };
                         let is_polled = poll == Some(session);
                         if let Some(wait_ms) = self.idle_after_ms.filter(|_| delivery.is_offer) {
-                            let claims_at = self.now + if delivery.needs_drain { 0 } else { wait_ms };
+                            let claims_at = self.now + if delivery.blocks_other_starts { 0 } else { wait_ms };
                             self.suspects.push(Suspect { partition: number, lease, is_polled, claims_at });
                         } else {
                             self.start_job(number, lease, is_polled);
@@ -511,7 +526,7 @@ impl World {
         }
     }
 
-    fn start_job(&mut self, partition: usize, lease: HeldLease, is_polled: bool) {
+    fn start_job(&mut self, partition: usize, lease: ExecutorLeaseRef, is_polled: bool) {
         for job in self.jobs.iter_mut().filter(|job| job.partition == partition && job.lease.id == lease.id) {
             job.is_exempt = true;
         }
@@ -521,7 +536,8 @@ impl World {
         let ends_at = self.now + self.job_ms.0 + self.random.below(self.job_ms.1 - self.job_ms.0 + 1);
         self.jobs.push(Job { partition, lease, is_polled, ends_at, is_exempt });
         self.deliveries.push((self.now, partition));
-        let is_in_force = |one: &Partition| one.topic().is_some_and(|it| it.version == self.version && is_shared(it));
+        let is_in_force =
+            |one: &Partition| one.topic().is_some_and(|it| it.settings_version == self.version && is_shared(it));
         if self.partitions.iter().all(is_in_force) {
             let (seed, running, limit) = (self.seed, self.jobs.len(), self.settings.concurrency_total as usize);
             assert!(limit == 0 || running <= limit, "seed {seed}: {running} jobs run under a limit of {limit}");

@@ -7,7 +7,7 @@
 
 mod topic;
 
-use super::priority::{LANES_BY_PRIORITY, RetryDebts, YIELDING_LANES};
+use super::priority::{HIGH_AND_NORMAL_RETRY_LANES, LANES_BY_PRIORITY, RetryDebts};
 use super::types::{Action, RowSource, WaitCause};
 use super::{Dispatcher, Sessions, Topics};
 use crate::lane::TopicId;
@@ -35,14 +35,14 @@ impl DeliveryState {
 
 /// The round-robin state of one namespace.
 #[derive(Debug, Default)]
-pub(super) struct NamespaceTurns {
+pub(super) struct NamespaceRoundRobin {
     /// Its topics that have executors, sorted.
     pub topics: Vec<TopicId>,
-    topic_turns: [RoundRobin; LANES_BY_PRIORITY.len()],
+    topic_round_robins: [RoundRobin; LANES_BY_PRIORITY.len()],
     retry_debts: RetryDebts,
 }
 
-impl NamespaceTurns {
+impl NamespaceRoundRobin {
     /// Returns whether a topic of the namespace has rows in this lane, and an executor with credit for them.
     fn can_deliver(&self, lane: usize, topics: &Topics, sessions: &Sessions) -> bool {
         self.topics.iter().filter_map(|id| topics.get(id)).any(|topic| {
@@ -82,10 +82,10 @@ impl RoundRobin {
 struct TopicVisit<'a> {
     now: Now,
     priority: usize,
-    lanes: &'static [usize],
+    lane_indexes: &'static [usize],
     /// Maximum number of rows to dispatch.
     rows_max: usize,
-    source: &'a dyn RowSource,
+    row_source: &'a dyn RowSource,
 }
 
 impl Dispatcher {
@@ -100,16 +100,16 @@ impl Dispatcher {
         self.delivery.waits_for_grace = false;
         // Rows with a concurrency key have their own grace period, during which they are deferred.
         if self.concurrency_key_grace_end.take_if(|end| *end <= now.uptime).is_some() {
-            self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.resume_deferred());
+            self.topics.values_mut().flat_map(|topic| &mut topic.lanes).for_each(|lane| lane.reread_deferred_rows());
         }
         // Stop while too many reported outcomes still wait for the log.
-        if self.proposals.undecided_outcomes() >= self.config.undecided_max {
-            self.topics.record_wait_on_all_lanes(WaitCause::Undecided);
+        if self.proposals.undecided_outcomes() >= self.config.undecided_outcomes_max {
+            self.topics.set_all_wait_causes(WaitCause::Undecided);
             return Ok(false);
         }
         self.delivery.poll_number += 1;
         let max = self.config.poll_rows_max.max(1);
-        let count = self.namespace_turns.len();
+        let count = self.round_robin_by_namespace.len();
         let quantum = self.config.namespace_quantum;
         let mut rows_left = max;
         let mut idle_turns = 0;
@@ -136,8 +136,8 @@ impl Dispatcher {
         // Retries must not starve lower priorities. So delivered retries build up a *debt*, which is paid here by
         // letting rows of lower priorities go first. Start with the lowest priority, because deliveries that a higher
         // one gives up may again go to retries.
-        for (priority, lane) in YIELDING_LANES.into_iter().enumerate().rev() {
-            let namespace = &mut self.namespace_turns[namespace_index];
+        for (priority, lane) in HIGH_AND_NORMAL_RETRY_LANES.into_iter().enumerate().rev() {
+            let namespace = &mut self.round_robin_by_namespace[namespace_index];
             if namespace.retry_debts[priority].is_due() && namespace.can_deliver(lane, &self.topics, &self.sessions) {
                 let rows_owed = (max - yielded).min(namespace.retry_debts[priority].take_owed_deliveries() as usize);
                 yielded += self.deliver_priorities(now, namespace_index, priority + 1, rows_owed, source, actions)?;
@@ -160,17 +160,18 @@ impl Dispatcher {
         for (priority, lanes) in LANES_BY_PRIORITY.into_iter().enumerate().skip(highest) {
             let mut idle_turns = 0;
             while rows_left > 0 {
-                let namespace = &self.namespace_turns[namespace_index];
+                let namespace = &self.round_robin_by_namespace[namespace_index];
                 let count = namespace.topics.len();
                 if idle_turns >= count {
                     break;
                 }
                 // A single topic has no other topic to yield to.
                 let quantum = if count == 1 { u32::MAX } else { self.config.topic_quantum };
-                let (topic_index, offered) = namespace.topic_turns[priority].next(count, quantum, rows_left);
-                let visit = TopicVisit { now, priority, lanes, rows_max: offered, source };
+                let (topic_index, offered) = namespace.topic_round_robins[priority].next(count, quantum, rows_left);
+                let visit = TopicVisit { now, priority, lane_indexes: lanes, rows_max: offered, row_source: source };
                 let taken = self.deliver_topic(namespace.topics[topic_index], &visit, actions)?;
-                self.namespace_turns[namespace_index].topic_turns[priority].record_taken(offered, taken, quantum);
+                self.round_robin_by_namespace[namespace_index].topic_round_robins[priority]
+                    .record_taken(offered, taken, quantum);
                 rows_left -= taken;
                 idle_turns = if taken == 0 { idle_turns + 1 } else { 0 };
             }

@@ -9,11 +9,11 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{TopicVisit, earlier};
-use crate::command::{Kind, SkipLate};
+use crate::command::{CommandKind, SkipLate};
 use crate::dispatcher::lanes::{DeliveryEffect, LaneState};
 use crate::dispatcher::leases::{Lease, LeasePhase, Leases, SuspectPlan};
 use crate::dispatcher::priority::retry_debt_of;
-use crate::dispatcher::types::{Action, Config, Delivery, Row, SessionId, WaitCause};
+use crate::dispatcher::types::{Action, Config, Delivery, FiredRow, SessionId, WaitCause};
 use crate::dispatcher::{Dispatcher, Sessions, TopicState};
 use crate::injected_bugs::{self, Bug};
 use crate::lane::{Generation, Position, TopicId};
@@ -70,7 +70,7 @@ impl Dispatcher {
         let Some(progress) = progress else { return Ok(0) };
         for (generation, command) in progress.skip_commands {
             // `None`: no caller waits for the result.
-            self.proposals.propose_single(Kind::SkipLate(command), self.leases.get(generation), None);
+            self.proposals.propose_unmerged_outcome(CommandKind::SkipLate(command), self.leases.get(generation), None);
         }
         for generation in progress.suspects {
             self.snooze_suspect(visit.now, generation);
@@ -93,8 +93,8 @@ impl Dispatcher {
             return None;
         }
         if topic.info.settings.paused {
-            for &lane_index in visit.lanes {
-                topic.record_wait(lane_index, WaitCause::Paused);
+            for &lane_index in visit.lane_indexes {
+                topic.update_wait_cause(lane_index, WaitCause::Paused);
             }
             return None;
         }
@@ -117,7 +117,7 @@ impl Dispatcher {
             let has_read = self.read_lanes(topic, visit, &mut progress);
             progress.waits_for_grace = false;
             for (member, _) in progress.free_credits.iter().enumerate().filter(|&(_, &credit)| credit > 0) {
-                for &lane in visit.lanes {
+                for &lane in visit.lane_indexes {
                     progress.waits_for_grace |=
                         push_head(&mut heads, &topic.lanes[lane], lane, member, hold_back_before);
                 }
@@ -125,12 +125,17 @@ impl Dispatcher {
             self.delivery.waits_for_grace |= progress.waits_for_grace;
             if heads.is_empty() && !has_read {
                 if now < self.grace_end
-                    || !topic.rebalance(visit.lanes, &progress.free_credits, now, self.config.stall_timeout)
+                    || !topic.move_work_to_idle_members(
+                        visit.lane_indexes,
+                        &progress.free_credits,
+                        now,
+                        self.config.stall_timeout,
+                    )
                 {
                     break;
                 }
                 // The executors must be notified of their new numbers of shards.
-                self.unannounced_topics.insert(id);
+                self.topics_with_unannounced_shards.insert(id);
                 // Rows of other priorities may have moved too.
                 self.delivery.wake_at = Some(now);
             }
@@ -154,7 +159,7 @@ impl Dispatcher {
     fn read_lanes(&mut self, topic: &mut TopicState, visit: &TopicVisit<'_>, progress: &mut VisitProgress) -> bool {
         let VisitProgress { free_credits, reads, read_error, .. } = progress;
         let mut has_read = false;
-        for &lane_index in visit.lanes {
+        for &lane_index in visit.lane_indexes {
             let lane = &mut topic.lanes[lane_index];
             // Rows with a concurrency key that fired before this term wait for a grace period of their own.
             lane.defers_before_index = self.concurrency_key_grace_end.map_or(0, |_| self.term.first_index);
@@ -162,18 +167,25 @@ impl Dispatcher {
             let leases = &self.leases;
             let bytes_before = lane.ready_bytes;
             let rows_before = lane.ready_count;
-            match lane.refill_hot_shards(&self.config, shards, leases, visit.source) {
+            match lane.refill_hot_shards(&self.config, shards, leases, visit.row_source) {
                 // There is more to read.
                 Ok(true) => self.delivery.wake_at = Some(visit.now.uptime),
                 Ok(false) => {}
                 Err(error) => *read_error = Some(error),
             }
             has_read |= lane.ready_count > rows_before;
-            self.ready_bytes += lane.ready_bytes - bytes_before;
+            self.total_ready_bytes += lane.ready_bytes - bytes_before;
             while read_error.is_none() && *reads < READS_MAX && has_starving_member(lane, free_credits) {
                 *reads += 1;
                 let bytes_before = lane.ready_bytes;
-                match lane.read(&self.config, self.watermark, self.ready_bytes, shards, leases, visit.source) {
+                match lane.read_next_chunk(
+                    &self.config,
+                    self.watermark,
+                    self.total_ready_bytes,
+                    shards,
+                    leases,
+                    visit.row_source,
+                ) {
                     Ok(true) => {}
                     Ok(false) if lane.is_lookahead_full(&self.config) && lane.trim_hottest_shard(free_credits) => {}
                     Ok(false) => break,
@@ -183,7 +195,7 @@ impl Dispatcher {
                         break;
                     }
                 }
-                self.ready_bytes = self.ready_bytes + lane.ready_bytes - bytes_before;
+                self.total_ready_bytes = self.total_ready_bytes + lane.ready_bytes - bytes_before;
                 has_read = true;
             }
         }
@@ -203,8 +215,8 @@ impl Dispatcher {
         if progress.free_credits[member] == 0 {
             return None;
         }
-        let row = topic.lanes[lane_index].pop(member)?;
-        self.ready_bytes -= row.value.len();
+        let row = topic.lanes[lane_index].pop_ready_row(member)?;
+        self.total_ready_bytes -= row.value.len();
         let session = topic.shards.members()[member].session;
         if topic.plan_suspect(now, &row) == Some(SuspectPlan::Snooze)
             && self.sessions.get(session).is_some_and(|state| state.accepts_offers)
@@ -219,7 +231,9 @@ impl Dispatcher {
         }
         progress.rows_taken += 1;
         // Retries are counted, so that they regularly yield to lower priorities.
-        if let Some(debt) = retry_debt_of(&mut self.namespace_turns[topic.namespace_index].retry_debts, lane_index) {
+        if let Some(debt) =
+            retry_debt_of(&mut self.round_robin_by_namespace[topic.namespace_index].retry_debts, lane_index)
+        {
             debt.add(1);
         }
         let lane = &topic.lanes[lane_index];
@@ -231,11 +245,11 @@ impl Dispatcher {
         let was_already_late = |before: Timestamp| self.lateness.is_late(before.since(row.position.due));
         let is_newly_late = is_late && !lane.previous_delivery_time(row.position).is_some_and(was_already_late);
         let late_cause = is_newly_late.then(|| {
-            let mostly_paused = topic.resumed_at.since(row.fired.time) > delivery_time.since(topic.resumed_at);
+            let mostly_paused = topic.resumed_at.since(row.firing_entry.time) > delivery_time.since(topic.resumed_at);
             let wait_cause = if mostly_paused { Some(WaitCause::Paused) } else { lane.delivery_wait_cause };
             self.lateness.record_late_delivery(&topic.info, &row, delivery_time, lane.firing_wait_cause, wait_cause)
         });
-        if is_first_attempt && row.is_too_late(overdue) {
+        if is_first_attempt && row.exceeds_skip_when_later(overdue) {
             progress
                 .skip_commands
                 .push((row.position.generation, topic.hold_late_row(&mut self.leases, lane_index, &row)));
@@ -251,7 +265,7 @@ impl Dispatcher {
         &mut self,
         topic: &mut TopicState,
         lane_index: usize,
-        row: Row,
+        row: FiredRow,
         session: SessionId,
         is_late: bool,
         now: Now,
@@ -266,9 +280,9 @@ impl Dispatcher {
             token,
             session,
             is_poll: state.is_poll,
-            instance: state.instance,
+            process_or_poll_id: state.process_or_poll_id,
             is_offer,
-            stated_duration: lease_duration,
+            duration_sent_to_executor: lease_duration,
             started_at: now.uptime,
             deadline,
             phase: LeasePhase::Working,
@@ -277,10 +291,10 @@ impl Dispatcher {
         };
         let suspect_plan = topic.plan_suspect(now, &row).filter(|_| is_offer);
         if let Some(SuspectPlan::OfferUntil(claim_by)) = suspect_plan {
-            new_lease.claim_by = claim_by;
+            new_lease.claim_deadline = claim_by;
         }
         topic.lanes[lane_index].mark_leased(row.position);
-        topic.count_started(&new_lease);
+        topic.add_to_in_flight(&new_lease);
         self.leases.insert(new_lease);
         let lane = &topic.lanes[lane_index];
         // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
@@ -288,7 +302,7 @@ impl Dispatcher {
         let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
         let is_certainly_first = lane.is_first_delivery(row.position) && !is_inherited;
         // A delivery is *in doubt* if an earlier delivery of the row, in this lane, may have had an effect.
-        let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::InDoubt);
+        let in_doubt_from_this_term = lane.effect_of_taken_back(row.position) == Some(DeliveryEffect::PossibleEffect);
         let in_doubt = is_inherited || in_doubt_from_this_term;
         let delivered_before = lane.previous_delivery_time(row.position);
         Some(Delivery {
@@ -303,7 +317,7 @@ impl Dispatcher {
             in_doubt_from_this_term,
             is_offer,
             // The offer has waited too long to run alone, so its executor must start no other work before it.
-            needs_drain: suspect_plan == Some(SuspectPlan::Drain),
+            blocks_other_starts: suspect_plan == Some(SuspectPlan::OfferAheadOfOtherWork),
             previous_delivery_time: delivered_before,
             late_cause: None,
         })
@@ -336,7 +350,7 @@ impl Dispatcher {
         if let Some(rate) = limits.rate {
             topic.delivery_bucket.take(taken as u64);
             if taken == limits.rate_tokens && has_backlog(topic, visit) {
-                self.delivery.wake_at = earlier(self.delivery.wake_at, Some(topic.delivery_bucket.ready_at(rate)));
+                self.delivery.wake_at = earlier(self.delivery.wake_at, Some(topic.delivery_bucket.next_token_at(rate)));
             }
         }
         let cause = match () {
@@ -346,8 +360,8 @@ impl Dispatcher {
             () if progress.waits_for_grace => WaitCause::Grace,
             () => WaitCause::NoCredit,
         };
-        for &lane_index in visit.lanes {
-            topic.record_wait(lane_index, cause);
+        for &lane_index in visit.lane_indexes {
+            topic.update_wait_cause(lane_index, cause);
         }
         if taken < limits.rows_max {
             let VisitProgress { free_credits, stalled_sessions: stalled, .. } = progress;
@@ -356,7 +370,7 @@ impl Dispatcher {
                 self.delivery.wake_at,
                 topic.track_overloaded_members(free_credits, now, self.config.stall_timeout),
             );
-            for &lane_index in visit.lanes {
+            for &lane_index in visit.lane_indexes {
                 let next =
                     find_stalled_sessions(topic, lane_index, free_credits, now, &self.config, &self.sessions, stalled);
                 self.delivery.wake_at = earlier(self.delivery.wake_at, next);
@@ -368,7 +382,7 @@ impl Dispatcher {
 impl TopicState {
     /// Gives a row that is too late a lease without an executor, so that no further read queues it again. Returns the
     /// command that skips it.
-    fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &Row) -> SkipLate {
+    fn hold_late_row(&mut self, leases: &mut Leases, lane_index: usize, row: &FiredRow) -> SkipLate {
         let lease = Lease::new(row.location(self.lanes[lane_index].id), row.id.clone(), "".into());
         self.lanes[lane_index].mark_leased(row.position);
         leases.insert(lease);
@@ -378,17 +392,17 @@ impl TopicState {
 }
 
 fn has_backlog(topic: &TopicState, visit: &TopicVisit<'_>) -> bool {
-    visit.lanes.iter().any(|&lane| topic.lanes[lane].has_backlog())
+    visit.lane_indexes.iter().any(|&lane| topic.lanes[lane].has_backlog())
 }
 
 /// Fills the topic's delivery bucket, and returns the limits of a visit.
 fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessions) -> VisitLimits {
     let concurrency = topic.usable_concurrency_slots(sessions).map_or(usize::MAX, |free| free as usize);
-    let rate = topic.partition_rate_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
+    let rate = topic.partition_rate_limit_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
     let is_share_unusable = rate.is_some() && topic.is_rate_share_unusable();
     let rate = rate.filter(|_| !is_share_unusable);
     let rate_tokens = match rate {
-        Some(rate) => topic.delivery_bucket.fill(visit.now.uptime, rate) as usize,
+        Some(rate) => topic.delivery_bucket.refill_and_count_tokens(visit.now.uptime, rate) as usize,
         None if is_share_unusable => 0,
         None => usize::MAX,
     };
@@ -397,7 +411,7 @@ fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessi
 
 /// Returns whether an executor has credit but no ready rows, while the lane may have unread rows.
 fn has_starving_member(lane: &LaneState, free_credits: &[u32]) -> bool {
-    lane.may_have_unread
+    lane.may_have_unread_rows
         && free_credits.iter().enumerate().any(|(member, &credit)| credit > 0 && lane.first_ready_row(member).is_none())
 }
 
@@ -417,7 +431,7 @@ fn push_head(
         return false;
     };
     // Later rows wait too, because they may belong to the same shard.
-    if hold_back_before.is_some_and(|first_index| row.fired.index < first_index) {
+    if hold_back_before.is_some_and(|first_index| row.firing_entry.index < first_index) {
         return true;
     }
     heads.push(Reverse((row.position, member, lane_index)));
@@ -449,7 +463,7 @@ fn find_stalled_sessions(
         let Some(state) = sessions.get(session) else {
             continue;
         };
-        let at = state.full_since.after(config.stall_timeout);
+        let at = state.out_of_credit_since.after(config.stall_timeout);
         if at <= now {
             stalled.push(session);
         } else {

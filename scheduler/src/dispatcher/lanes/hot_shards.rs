@@ -31,10 +31,10 @@ pub struct HotShard {
 impl LaneState {
     /// Frees look-ahead space by dropping rows of the largest shard that waits for an executor without credit. Returns
     /// false if no shard is hot.
-    pub fn trim_hottest_shard(&mut self, free_credits: &[u32]) -> bool {
+    pub fn trim_hottest_shard(&mut self, free_credit_by_member: &[u32]) -> bool {
         // For each shard: its number of ready rows, and the index of its executor (member).
         let mut counts = BTreeMap::<u16, (usize, usize)>::new();
-        for member in (0..free_credits.len()).filter(|&member| free_credits[member] == 0) {
+        for member in (0..free_credit_by_member.len()).filter(|&member| free_credit_by_member[member] == 0) {
             for row in self.ready_rows(member) {
                 counts.entry(row.shard).or_insert((0, member)).0 += 1;
             }
@@ -50,8 +50,8 @@ impl LaneState {
         else {
             return false;
         };
-        let ready = self.drop_shard_rows(shard, from);
-        self.hot_shards.insert(shard, HotShard { dropped_from: from, ready_count: ready });
+        let remaining_count = self.drop_shard_rows(shard, from);
+        self.hot_shards.insert(shard, HotShard { dropped_from: from, ready_count: remaining_count });
         true
     }
 
@@ -67,13 +67,13 @@ impl LaneState {
         if self.hot_shards.is_empty() {
             return Ok(false);
         }
-        self.prepare_reread();
+        self.enable_duplicate_check_for_reread();
         let empty_shards: Vec<u16> =
             self.hot_shards.iter().filter(|(_, hot)| hot.ready_count == 0).map(|(&shard, _)| shard).collect();
         let mut reads = 0;
         for shard in empty_shards {
             while let Some(hot) = self.hot_shards.get_mut(&shard).filter(|hot| hot.ready_count == 0) {
-                let to = self.cursor.previous();
+                let to = self.read_cursor.previous();
                 if hot.dropped_from > to {
                     // The normal read from the cursor covers the rest of the shard.
                     self.hot_shards.remove(&shard);
@@ -88,8 +88,10 @@ impl LaneState {
                 reads += 1;
                 let mut rows = Vec::new();
                 let bytes_max = (config.lookahead_bytes_max / HOT_FRACTION_DIVISOR).max(1);
-                let scanned = source.rows(self.id, hot.dropped_from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
-                hot.dropped_from = scanned.last.filter(|_| scanned.has_more).map_or(self.cursor, Position::next);
+                let scanned =
+                    source.read_unended_rows(self.id, hot.dropped_from, to, REFILL_ROWS_MAX, bytes_max, &mut rows)?;
+                hot.dropped_from =
+                    scanned.last_scanned_position.filter(|_| scanned.has_more).map_or(self.read_cursor, Position::next);
                 for row in rows.into_iter().filter(|row| row.shard == shard) {
                     self.enqueue(row, shards, leases);
                 }

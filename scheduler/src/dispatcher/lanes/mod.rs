@@ -21,7 +21,7 @@ use super::Config;
 use super::assign::ShardAssignment;
 use super::leases::Leases;
 use super::proposals::PendingSuccess;
-use super::types::{Marks, Row, RowSource, WaitCause};
+use super::types::{FiredRow, Marks, RowSource, WaitCause};
 use crate::injected_bugs::{self, Bug};
 use crate::lane::{LaneId, Position};
 use crate::store::StoreError;
@@ -41,7 +41,7 @@ pub(super) const REFILL_ROWS_MAX: usize = 256;
 pub(super) enum DeliveryEffect {
     /// Their executors have guaranteed that they had none.
     NoEffect,
-    InDoubt,
+    PossibleEffect,
 }
 
 #[derive(Debug, Default)]
@@ -49,16 +49,16 @@ pub(super) struct LaneState {
     pub id: LaneId,
     pub marks: Marks,
     /// The first position that has not been read.
-    pub cursor: Position,
+    pub read_cursor: Position,
     /// Whether there may be fired rows at or after the cursor.
-    pub may_have_unread: bool,
+    pub may_have_unread_rows: bool,
     /// A row before this position may already be ready or held, because the cursor was set back or a lease was adopted.
     duplicate_check_until: Position,
     /// Rows that were dispatched, were taken back, and have not ended. They precede the other rows of their shards, so
     /// their number depends on the executors' credit, and not on the backlog. Each has the time of its last delivery.
     taken_back: BTreeMap<Position, (DeliveryEffect, Timestamp)>,
     /// The ready rows of each member of the topic, in order of position.
-    queues: Vec<VecDeque<Row>>,
+    queues: Vec<VecDeque<FiredRow>>,
     pub ready_count: usize,
     pub ready_bytes: usize,
     /// Shards with so many waiting rows that they would fill the look-ahead. Only their first rows are ready.
@@ -74,7 +74,7 @@ pub(super) struct LaneState {
     pub delivery_wait_cause: Option<WaitCause>,
     /// Whether the last dispatch from this lane left ready rows because the executors were full. Unlike
     /// `delivery_wait_cause`, it stays unchanged when the session of a unary poll closes.
-    pub is_saturated: bool,
+    pub were_executors_full: bool,
     /// The latest reason why firing had to wait.
     pub firing_wait_cause: Option<WaitCause>,
     /// Number of rows that have ended since the last check of the floor.
@@ -82,54 +82,54 @@ pub(super) struct LaneState {
     /// Ended rows between the floor and this position have been removed, where that was worthwhile.
     pub cleared_to: Position,
     /// Whether a command that deletes ended rows, `RaiseFloor` or `ClearCompleted`, is in flight.
-    pub is_removing: bool,
+    pub is_row_removal_in_flight: bool,
     /// Whether a `Release` command, which advances the released mark, is in flight.
-    pub is_releasing: bool,
+    pub is_release_in_flight: bool,
     /// Whether there may be due rows after the released mark.
     pub may_have_unreleased: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
-    pub released_unread: Option<(Position, Position, u64)>,
+    pub cached_released_unread_count: Option<(Position, Position, u64)>,
     /// A cached count of the due rows from a cursor on, for reports on shares.
-    pub waiting_count: Option<(Position, u32)>,
+    pub cached_due_row_count: Option<(Position, u32)>,
     /// Successes that wait to be merged into a run.
-    pub successes: Vec<PendingSuccess>,
+    pub successes_awaiting_run: Vec<PendingSuccess>,
     /// Number of runs in flight.
     pub runs_in_flight: u32,
     /// The earliest time for the next run, after a proposal has failed.
-    pub next_run_at: Uptime,
+    pub retry_run_proposal_at: Uptime,
 }
 
 impl LaneState {
     pub fn new(id: LaneId) -> Self {
-        LaneState { id, may_have_unread: true, may_have_unreleased: true, ..LaneState::default() }
+        LaneState { id, may_have_unread_rows: true, may_have_unreleased: true, ..LaneState::default() }
     }
 
     /// Returns the last position that may have fired.
     pub fn last_fired_position(&self, watermark: Timestamp) -> Position {
-        let due = Position::end_of(injected_bugs::maybe_lag_watermark(watermark));
+        let due = Position::last_possible_at(injected_bugs::watermark_unless_bug_enabled(watermark));
         self.marks.released.map_or(due, |released| released.min(due))
     }
 
     /// Returns whether there may be rows to deliver.
     pub fn has_backlog(&self) -> bool {
-        self.ready_count > 0 || self.may_have_unread || !self.hot_shards.is_empty()
+        self.ready_count > 0 || self.may_have_unread_rows || !self.hot_shards.is_empty()
     }
 
     pub fn set_marks(&mut self, marks: Marks) {
         self.marks = marks;
-        self.released_unread = None;
-        self.waiting_count = None;
-        self.cursor = self.cursor.max(marks.floor);
-        self.may_have_unread = !(injected_bugs::is_enabled(Bug::ForgetsRetryLane) && self.id.class().is_retry());
+        self.cached_released_unread_count = None;
+        self.cached_due_row_count = None;
+        self.read_cursor = self.read_cursor.max(marks.floor);
+        self.may_have_unread_rows = !(injected_bugs::is_enabled(Bug::ForgetsRetryLane) && self.id.class().is_retry());
         self.may_have_unreleased = true;
     }
 
     /// Moves the cursor back to `position`. Rows that are already ready or held will not be queued twice.
     pub fn move_cursor_back(&mut self, position: Position) {
-        if position < self.cursor {
-            self.duplicate_check_until = self.duplicate_check_until.max(self.cursor);
-            self.cursor = position;
-            self.may_have_unread = true;
+        if position < self.read_cursor {
+            self.duplicate_check_until = self.duplicate_check_until.max(self.read_cursor);
+            self.read_cursor = position;
+            self.may_have_unread_rows = true;
         }
     }
 
@@ -141,8 +141,8 @@ impl LaneState {
         self.ready_count = 0;
         self.ready_bytes = 0;
         self.move_cursor_back(first);
-        self.may_have_unread = true;
-        self.waiting_count = None;
+        self.may_have_unread_rows = true;
+        self.cached_due_row_count = None;
         let worst = self.effect_of_taken_back(position).map_or(effect, |earlier| earlier.max(effect));
         self.taken_back.insert(position, (worst, delivered_at));
     }
@@ -174,22 +174,22 @@ impl LaneState {
     /// Marks a row as dispatched. If an earlier leader dispatched it, it may lie ahead of the cursor.
     pub fn mark_leased(&mut self, position: Position) {
         self.leased_positions.insert(position);
-        if position >= self.cursor {
+        if position >= self.read_cursor {
             self.duplicate_check_until = self.duplicate_check_until.max(position.next());
         }
     }
 
-    pub fn first_ready_row(&self, member: usize) -> Option<&Row> {
+    pub fn first_ready_row(&self, member: usize) -> Option<&FiredRow> {
         self.queues.get(member)?.front()
     }
 
-    pub fn pop(&mut self, member: usize) -> Option<Row> {
+    pub fn pop_ready_row(&mut self, member: usize) -> Option<FiredRow> {
         let row = self.queues.get_mut(member)?.pop_front()?;
         self.uncount_ready(&row);
         Some(row)
     }
 
-    fn uncount_ready(&mut self, row: &Row) {
+    fn uncount_ready(&mut self, row: &FiredRow) {
         self.ready_count -= 1;
         self.ready_bytes -= row.value.len();
         if let Some(hot) = self.hot_shards.get_mut(&row.shard) {
@@ -214,12 +214,12 @@ impl LaneState {
     }
 
     /// Enables the duplicate check for all rows before the cursor, so that they can be read again.
-    pub fn prepare_reread(&mut self) {
-        self.duplicate_check_until = self.duplicate_check_until.max(self.cursor);
+    pub fn enable_duplicate_check_for_reread(&mut self) {
+        self.duplicate_check_until = self.duplicate_check_until.max(self.read_cursor);
     }
 
     /// Makes the lane read its deferred rows again.
-    pub fn resume_deferred(&mut self) {
+    pub fn reread_deferred_rows(&mut self) {
         if let Some(first) = std::mem::take(&mut self.first_deferred_by_shard).into_values().min() {
             self.move_cursor_back(first);
             self.delivery_wait_cause = Some(WaitCause::Grace);
@@ -229,7 +229,7 @@ impl LaneState {
     /// Removes a ready or deferred row, and returns the number of bytes that this frees.
     pub fn remove_ready(&mut self, position: Position) -> usize {
         if self.first_deferred_by_shard.values().any(|first| *first == position) {
-            self.resume_deferred();
+            self.reread_deferred_rows();
         }
         for queue in &mut self.queues {
             // A row that ends was nearly always dispatched, and so precedes the ready ones.
@@ -257,21 +257,21 @@ impl LaneState {
     }
 
     /// Returns a position before which every row has ended.
-    pub fn ended_before(&self, watermark: Timestamp) -> Position {
+    pub fn end_of_ended_prefix(&self, watermark: Timestamp) -> Position {
         let waiting = self.leased_positions.first().copied().into_iter().chain(self.first_waiting()).min();
         let waiting = waiting.filter(|_| !injected_bugs::is_enabled(Bug::RaisesFloorTooFar));
-        let position = waiting.map_or(self.cursor, |waiting| waiting.min(self.cursor));
+        let position = waiting.map_or(self.read_cursor, |waiting| waiting.min(self.read_cursor));
         match self.id.class() {
             // A retry keeps its old generation, so one inserted later in this millisecond may sort before rows that
             // were already read.
-            class if class.is_retry() => position.min(Position::start_of(watermark)),
+            class if class.is_retry() => position.min(Position::first_possible_at(watermark)),
             _ => position,
         }
     }
 
     /// Redistributes the ready rows among the current members. Without members, drops the rows, to be read again later.
     pub fn redistribute(&mut self, shards: &ShardAssignment) {
-        let mut rows: Vec<Row> = self.queues.drain(..).flatten().collect();
+        let mut rows: Vec<FiredRow> = self.queues.drain(..).flatten().collect();
         rows.sort_unstable_by_key(|row| row.position);
         self.queues.resize_with(shards.members().len(), VecDeque::new);
         if self.queues.is_empty() {
@@ -291,20 +291,20 @@ impl LaneState {
     }
 
     /// Returns the member that gets a row. Retries are not ordered by shard, so they rotate among the members.
-    fn assignee(&self, row: &Row, shards: &ShardAssignment) -> Option<usize> {
+    fn assignee(&self, row: &FiredRow, shards: &ShardAssignment) -> Option<usize> {
         match self.id.class() {
-            class if class.is_retry() => shards.assignee(row.shard, row.rotation_number()),
+            class if class.is_retry() => shards.member_for_attempt(row.shard, row.executor_rotation_number()),
             _ => shards.owner(row.shard),
         }
     }
 
     /// Returns the ready rows of a member, in order.
-    pub fn ready_rows(&self, member: usize) -> impl Iterator<Item = &Row> {
+    pub fn ready_rows(&self, member: usize) -> impl Iterator<Item = &FiredRow> {
         self.queues.get(member).into_iter().flatten()
     }
 
     /// Moves each ready row of member `from` to the member that `to` returns for it, if any.
-    pub fn move_ready_rows(&mut self, from: usize, to: impl Fn(&Row) -> Option<usize>) {
+    pub fn move_ready_rows(&mut self, from: usize, to: impl Fn(&FiredRow) -> Option<usize>) {
         let Some(queue) = self.queues.get_mut(from) else { return };
         for row in std::mem::take(queue) {
             let queue = &mut self.queues[to(&row).unwrap_or(from)];
@@ -316,7 +316,7 @@ impl LaneState {
     /// Reads a chunk of rows. Returns false if there is no space or nothing to read.
     ///
     /// `total_ready_bytes` is the size of the ready rows of all lanes. The caller keeps it up to date.
-    pub fn read(
+    pub fn read_next_chunk(
         &mut self,
         config: &Config,
         watermark: Timestamp,
@@ -327,29 +327,29 @@ impl LaneState {
     ) -> Result<bool, StoreError> {
         let mut rows_max = config.lookahead_rows_max.max(1).saturating_sub(self.ready_count).min(CHUNK_ROWS_MAX);
         let mut bytes_max = config.lookahead_bytes_max.saturating_sub(self.ready_bytes);
-        if total_ready_bytes >= config.ready_bytes_max {
+        if total_ready_bytes >= config.total_ready_bytes_max {
             rows_max = if self.ready_count == 0 { rows_max.min(CHUNK_ROWS_MIN) } else { 0 };
         } else {
-            bytes_max = bytes_max.min(config.ready_bytes_max - total_ready_bytes);
+            bytes_max = bytes_max.min(config.total_ready_bytes_max - total_ready_bytes);
         }
         if self.ready_count == 0 {
             bytes_max = bytes_max.max(1);
         }
         let to = self.last_fired_position(watermark);
-        if self.cursor > to {
-            self.may_have_unread = false;
+        if self.read_cursor > to {
+            self.may_have_unread_rows = false;
         }
-        if !self.may_have_unread || rows_max == 0 || bytes_max == 0 {
+        if !self.may_have_unread_rows || rows_max == 0 || bytes_max == 0 {
             return Ok(false);
         }
         let mut rows = Vec::with_capacity(rows_max);
-        let scanned = source.rows(self.id, self.cursor, to, rows_max, bytes_max, &mut rows)?;
-        self.may_have_unread = scanned.has_more && scanned.last.is_some();
-        if let Some(last) = scanned.last {
-            self.cursor = self.cursor.max(last.next());
+        let scanned = source.read_unended_rows(self.id, self.read_cursor, to, rows_max, bytes_max, &mut rows)?;
+        self.may_have_unread_rows = scanned.has_more && scanned.last_scanned_position.is_some();
+        if let Some(last) = scanned.last_scanned_position {
+            self.read_cursor = self.read_cursor.max(last.next());
         }
-        if !self.may_have_unread {
-            self.released_unread = Some((self.cursor, to, 0));
+        if !self.may_have_unread_rows {
+            self.cached_released_unread_count = Some((self.read_cursor, to, 0));
         }
         for row in rows {
             self.enqueue(row, shards, leases);
@@ -358,20 +358,22 @@ impl LaneState {
     }
 
     /// Queues a row that was read, unless it is already ready or held, or must be deferred.
-    pub fn enqueue(&mut self, row: Row, shards: &ShardAssignment, leases: &Leases) {
+    pub fn enqueue(&mut self, row: FiredRow, shards: &ShardAssignment, leases: &Leases) {
         if self.hot_shards.get(&row.shard).is_some_and(|hot| hot.dropped_from <= row.position) {
             return;
         }
         // Search all queues, because a retry may have been moved away from a busy executor.
-        let is_ready = |queue: &VecDeque<Row>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
-        let is_duplicate = || leases.at(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
+        let is_ready =
+            |queue: &VecDeque<FiredRow>| queue.binary_search_by_key(&row.position, |row| row.position).is_ok();
+        let is_duplicate =
+            || leases.get_by_position(self.id, row.position).is_some() || self.queues.iter().any(is_ready);
         if row.position < self.duplicate_check_until && is_duplicate() {
             return;
         }
         if self.first_deferred_by_shard.get(&row.shard).is_some_and(|first| *first <= row.position) {
             return;
         }
-        if row.has_concurrency_key && row.fired.index < self.defers_before_index {
+        if row.has_concurrency_key && row.firing_entry.index < self.defers_before_index {
             self.first_deferred_by_shard.insert(row.shard, row.position);
             return;
         }

@@ -16,8 +16,8 @@ pub(super) use table::{Lease, LeasePhase, Leases};
 
 use super::Dispatcher;
 use super::lanes::DeliveryEffect;
-use super::types::{ExtendResult, HeldLease};
-use crate::command::{Kind, Retry};
+use super::types::{ExecutorLeaseRef, ExtendResult};
+use crate::command::{CommandKind, Retry};
 use crate::lane::{Generation, LaneId, Position};
 use crate::time::{Delay, Now, Uptime};
 
@@ -35,13 +35,13 @@ pub(super) enum LeaseLoss {
 impl Dispatcher {
     /// Renews the leases of work in flight, records their progress, and returns which are lost. The token identifies a
     /// lease, regardless of the caller.
-    pub fn extend_leases(&mut self, now: Now, leases: Vec<HeldLease>) -> ExtendResult {
+    pub fn extend_leases(&mut self, now: Now, leases: Vec<ExecutorLeaseRef>) -> ExtendResult {
         let mut result = ExtendResult::default();
         for lease in leases {
             match self.leases.find_in_flight(&lease, &self.topics) {
                 Some(held) => {
-                    let deadline = self.lease_deadline(now, held.lane, held.started_at, held.stated_duration);
-                    self.leases.extend(lease.generation, deadline);
+                    let deadline = self.lease_deadline(now, held.lane, held.started_at, held.duration_sent_to_executor);
+                    self.leases.set_deadline(lease.generation, deadline);
                     if lease.progress.is_some()
                         && let Some(held) = self.leases.get_mut(lease.generation)
                     {
@@ -57,7 +57,7 @@ impl Dispatcher {
 
     /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
     /// [`extend_leases`](Self::extend_leases).
-    pub fn restart_max_run_time(&mut self, now: Now, leases: &[HeldLease]) {
+    pub fn restart_max_run_time(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
             if self.leases.find_in_flight(lease, &self.topics).is_some()
                 && let Some(held) = self.leases.get_mut(lease.generation)
@@ -69,13 +69,13 @@ impl Dispatcher {
 
     /// Begins the attempts of the offers among these leases. Call it before [`extend_leases`](Self::extend_leases),
     /// instead of [`restart_max_run_time`](Self::restart_max_run_time).
-    pub fn claim_offers(&mut self, now: Now, leases: &[HeldLease]) {
+    pub fn claim_offers(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
             if self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.is_offer)
                 && let Some(held) = self.leases.get_mut(lease.generation)
             {
                 held.is_offer = false;
-                held.claim_by = Uptime::MAX;
+                held.claim_deadline = Uptime::MAX;
                 held.started_at = now.uptime;
             }
         }
@@ -96,7 +96,7 @@ impl Dispatcher {
     pub(super) fn exclude_row_from_dispatch(&mut self, id: LaneId, position: Position) {
         if let Some(lane) = self.topics.lane_mut(id) {
             // `remove_ready` returns the bytes that it frees.
-            self.ready_bytes -= lane.remove_ready(position);
+            self.total_ready_bytes -= lane.remove_ready(position);
             lane.mark_leased(position);
         }
     }
@@ -108,7 +108,7 @@ impl Dispatcher {
     pub(super) fn expire_leases(&mut self, now: Now) {
         while let Some(generation) = self.leases.pop_expired(now.uptime) {
             let held = self.leases.get(generation);
-            if held.is_some_and(|held| held.claim_by <= now.uptime) {
+            if held.is_some_and(|held| held.claim_deadline <= now.uptime) {
                 self.snooze_suspect(now, generation);
                 continue;
             }
@@ -135,7 +135,7 @@ impl Dispatcher {
     /// Proposes a failed attempt for work in flight whose outcome will never be reported. An offer is taken back.
     pub(super) fn fail_lost_attempt(&mut self, now: Now, generation: Generation, loss: LeaseLoss) {
         if self.leases.get(generation).is_some_and(|held| held.is_offer) {
-            return self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+            return self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
         }
         self.mark_outcome_known(now, generation);
         let Some(held) = self.leases.get(generation) else {
@@ -143,8 +143,8 @@ impl Dispatcher {
         };
         let report = self.topics.delivery_ref_for(held);
         let session = held.session;
-        self.count_attempt(now, held.lane, held.token, held.started_at);
-        self.leases.count_loss();
+        self.record_attempt_run_time(now, held.lane, held.token, held.started_at);
+        self.leases.count_unreported_attempt();
         self.lateness.count_lost_lease(&report.namespace);
         if let Some(session) = self.sessions.get_mut(session) {
             session.lost_lease_count += 1;
@@ -159,33 +159,35 @@ impl Dispatcher {
         let lease_expired = loss != LeaseLoss::ExceededMaxRunTime;
         let retry = Retry { delivery: Some(report), error: error.to_owned(), lease_expired, ..Retry::default() };
         // `None`: no executor waits for the result of this command.
-        self.proposals.propose_single(Kind::Retry(retry), self.leases.get(generation), None);
+        self.proposals.propose_unmerged_outcome(CommandKind::Retry(retry), self.leases.get(generation), None);
     }
 
     /// Marks the outcome of a delivery as known. It no longer counts against the limits of its executor and topic.
     pub(super) fn mark_outcome_known(&mut self, now: Now, generation: Generation) {
-        let Some(held) = self.leases.get_mut(generation).filter(|held| held.is_working()) else {
+        let Some(held) = self.leases.get_mut(generation).filter(|held| held.is_awaiting_outcome()) else {
             return;
         };
-        held.phase = LeasePhase::Deciding;
+        held.phase = LeasePhase::AwaitingLogDecision;
         let session = held.session;
         if let Some(topic) = self.topics.get_mut(&held.lane.topic()) {
-            topic.count_stopped(held);
+            topic.remove_from_in_flight(held);
         }
         if let Some(session) = self.sessions.get_mut(session) {
             session.in_flight -= 1;
         }
-        self.unstall_if_free(now, session);
+        self.unstall_if_accepting_deliveries(now, session);
     }
 
     /// Undoes `mark_outcome_known` after an outcome was rejected. The executor keeps the work, with a new lease.
     pub(super) fn resume_lease(&mut self, now: Now, generation: Generation) {
-        let Some(&Lease { lane, started_at: started, stated_duration: length, .. }) = self.leases.get(generation)
+        let Some(&Lease { lane, started_at: started, duration_sent_to_executor: length, .. }) =
+            self.leases.get(generation)
         else {
             return;
         };
         let deadline = self.lease_deadline(now, lane, started, length);
-        let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == LeasePhase::Deciding) else {
+        let Some(held) = self.leases.get_mut(generation).filter(|held| held.phase == LeasePhase::AwaitingLogDecision)
+        else {
             return;
         };
         held.phase = LeasePhase::Working;
@@ -193,9 +195,9 @@ impl Dispatcher {
             session.in_flight += 1;
         }
         if let Some(topic) = self.topics.get_mut(&lane.topic()) {
-            topic.count_started(held);
+            topic.add_to_in_flight(held);
         }
-        self.leases.extend(generation, deadline);
+        self.leases.set_deadline(generation, deadline);
     }
 
     /// Removes the lease of a row that has ended or left its lane.

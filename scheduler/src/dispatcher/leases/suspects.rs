@@ -5,8 +5,8 @@
 //! after its due time, the partition snoozes (postpones) it and all others until the next multiple of
 //! `OFFER_INTERVAL_MS`, which is the same moment in all partitions.
 
-use crate::command::{Kind, Retry};
-use crate::dispatcher::types::Row;
+use crate::command::{CommandKind, Retry};
+use crate::dispatcher::types::FiredRow;
 use crate::dispatcher::{Dispatcher, TopicState};
 use crate::lane::Generation;
 use crate::time::{Delay, Now, Uptime};
@@ -28,18 +28,18 @@ pub enum SuspectPlan {
     /// It is snoozed without an offer.
     Snooze,
     /// It is offered, and its executor starts no other work before it.
-    Drain,
+    OfferAheadOfOtherWork,
 }
 
 impl TopicState {
     /// Decides what happens to a suspect. Returns `None` if the row is no suspect, or the topic has no concurrency
     /// limit.
-    pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &Row) -> Option<SuspectPlan> {
+    pub(in crate::dispatcher) fn plan_suspect(&self, now: Now, row: &FiredRow) -> Option<SuspectPlan> {
         if !row.runs_alone(&self.info) || self.free_concurrency_slots().is_none() {
             return None;
         }
         if row.snoozes >= SNOOZES_MAX {
-            return Some(SuspectPlan::Drain);
+            return Some(SuspectPlan::OfferAheadOfOtherWork);
         }
         if now.time.max(row.position.due) < self.snoozes_suspects_until {
             return Some(SuspectPlan::Snooze);
@@ -70,6 +70,6 @@ impl Dispatcher {
         // From here on, the delivery no longer counts against the limits of its executor and topic.
         self.mark_outcome_known(now, generation);
         // `None`: no caller waits for the result.
-        self.proposals.propose_single(Kind::Retry(snooze), self.leases.get(generation), None);
+        self.proposals.propose_unmerged_outcome(CommandKind::Retry(snooze), self.leases.get(generation), None);
     }
 }

@@ -6,9 +6,9 @@ use std::collections::{BinaryHeap, HashMap};
 use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
-use crate::command::Token;
+use crate::command::FencingToken;
 use crate::dispatcher::Topics;
-use crate::dispatcher::types::{HeldLease, RowLocation, SessionId, Term, WorkProgress};
+use crate::dispatcher::types::{ExecutorLeaseRef, RowLocation, SessionId, TermStart, WorkProgress};
 use crate::lane::{Generation, LaneId, Position};
 use crate::reply::FiringEntry;
 use crate::time::{Delay, Uptime};
@@ -22,17 +22,17 @@ pub struct Lease {
     pub shard: u16,
     pub id: Arc<str>,
     /// The log entry that fired the trigger.
-    pub fired: FiringEntry,
+    pub firing_entry: FiringEntry,
     pub attempt: u32,
-    pub token: Token,
+    pub token: FencingToken,
     pub executor: Arc<str>,
     /// The session may be closed, because a lease outlives its session.
     pub session: SessionId,
     /// Whether a unary poll received it. The hello message of a reconnecting executor never lists such a lease.
     pub is_poll: bool,
-    /// Identifies the executor process or the poll: the [`Hello::instance`](crate::dispatcher::Hello::instance) of its
-    /// session.
-    pub instance: u64,
+    /// Identifies the executor process or the poll: the
+    /// [`Hello::process_or_poll_id`](crate::dispatcher::Hello::process_or_poll_id) of its session.
+    pub process_or_poll_id: u64,
     /// Whether another process took its executor's name while the stream was open. The holder may still be working, so
     /// only the deadline ends the lease.
     pub is_displaced: bool,
@@ -40,10 +40,10 @@ pub struct Lease {
     pub is_offer: bool,
     /// The time at which an unclaimed offer is snoozed (postponed without using an attempt), or [`Uptime::MAX`]. The
     /// deadline is never later.
-    pub claim_by: Uptime,
+    pub claim_deadline: Uptime,
     /// The length of the lease that the delivery stated, by which the executor times its extensions. If an earlier
     /// leader made the delivery, the longest that it can have stated.
-    pub stated_duration: Delay,
+    pub duration_sent_to_executor: Delay,
     /// The time from which the topic's maximum run time counts.
     pub started_at: Uptime,
     pub deadline: Uptime,
@@ -56,33 +56,33 @@ pub struct Lease {
 impl Lease {
     /// Returns a lease without a session or a deadline. It only keeps the row from being dispatched.
     pub fn new(row: RowLocation, id: Arc<str>, executor: Arc<str>) -> Lease {
-        let RowLocation { lane, position, shard, attempt, fired, .. } = row;
+        let RowLocation { lane, position, shard, attempt, firing_entry: fired, .. } = row;
         Lease {
             lane,
             position,
             shard,
             id,
-            fired,
+            firing_entry: fired,
             attempt,
-            token: Token::default(),
+            token: FencingToken::default(),
             executor,
             session: SessionId(0),
             is_poll: false,
-            instance: 0,
+            process_or_poll_id: 0,
             is_displaced: false,
             is_offer: false,
-            claim_by: Uptime::MAX,
-            stated_duration: Delay::ZERO,
+            claim_deadline: Uptime::MAX,
+            duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::MAX,
             deadline: Uptime::MAX,
-            phase: LeasePhase::Deciding,
+            phase: LeasePhase::AwaitingLogDecision,
             is_late: false,
             progress: None,
         }
     }
 
     /// Returns whether the executor is working on it.
-    pub fn is_working(&self) -> bool {
+    pub fn is_awaiting_outcome(&self) -> bool {
         self.phase == LeasePhase::Working
     }
 }
@@ -92,7 +92,7 @@ pub enum LeasePhase {
     /// The executor is working on it.
     Working,
     /// Its outcome is known here, but the log has not decided it yet.
-    Deciding,
+    AwaitingLogDecision,
 }
 
 /// All leases, by generation, which is unique within a partition.
@@ -104,13 +104,13 @@ pub struct Leases {
     deadlines: BinaryHeap<Reverse<(Uptime, Generation)>>,
     /// The counter of the latest fencing token.
     token_counter: u64,
-    lost_count: u64,
+    unreported_attempt_count: u64,
 }
 
 impl Leases {
-    pub fn next_token(&mut self, term: &Term) -> Token {
+    pub fn next_token(&mut self, term: &TermStart) -> FencingToken {
         self.token_counter += 1;
-        Token { epoch: term.epoch, term: term.term, counter: self.token_counter }
+        FencingToken { epoch: term.epoch, term: term.term, counter: self.token_counter }
     }
 
     /// Returns the number of leases that were granted in this term.
@@ -119,12 +119,12 @@ impl Leases {
     }
 
     /// Returns the number of attempts that ended without a report in this term.
-    pub fn lost_count(&self) -> u64 {
-        self.lost_count
+    pub fn unreported_attempt_count(&self) -> u64 {
+        self.unreported_attempt_count
     }
 
-    pub fn count_loss(&mut self) {
-        self.lost_count += 1;
+    pub fn count_unreported_attempt(&mut self) {
+        self.unreported_attempt_count += 1;
     }
 
     pub fn get(&self, generation: Generation) -> Option<&Lease> {
@@ -135,16 +135,16 @@ impl Leases {
         self.by_generation.get_mut(&generation)
     }
 
-    pub fn at(&self, lane: LaneId, position: Position) -> Option<&Lease> {
+    pub fn get_by_position(&self, lane: LaneId, position: Position) -> Option<&Lease> {
         self.by_generation.get(&position.generation).filter(|held| held.lane == lane && held.position == position)
     }
 
     /// Returns the stored lease for `lease`, which is an executor's reference to it, if it is still in flight.
-    pub(in crate::dispatcher) fn find_in_flight(&self, lease: &HeldLease, topics: &Topics) -> Option<&Lease> {
+    pub(in crate::dispatcher) fn find_in_flight(&self, lease: &ExecutorLeaseRef, topics: &Topics) -> Option<&Lease> {
         let held = self.get(lease.generation)?;
         let is_same = held.token == lease.token && held.id == lease.id;
         let is_same_namespace = topics.namespace_of(held.lane) == Some(&lease.namespace);
-        (held.is_working() && is_same && is_same_namespace).then_some(held)
+        (held.is_awaiting_outcome() && is_same && is_same_namespace).then_some(held)
     }
 
     /// Marks the leases of a session whose executor's name another process has taken.
@@ -160,8 +160,8 @@ impl Leases {
     }
 
     pub fn insert(&mut self, mut held: Lease) {
-        held.deadline = held.deadline.min(held.claim_by);
-        if held.is_working() {
+        held.deadline = held.deadline.min(held.claim_deadline);
+        if held.is_awaiting_outcome() {
             self.push_deadline(held.deadline, held.position.generation);
         }
         self.by_generation.insert(held.position.generation, held);
@@ -182,9 +182,9 @@ impl Leases {
     }
 
     /// Sets the deadline of a lease, if it exists.
-    pub fn extend(&mut self, generation: Generation, deadline: Uptime) {
+    pub fn set_deadline(&mut self, generation: Generation, deadline: Uptime) {
         if let Some(held) = self.by_generation.get_mut(&generation) {
-            let deadline = deadline.min(held.claim_by);
+            let deadline = deadline.min(held.claim_deadline);
             held.deadline = deadline;
             self.push_deadline(deadline, generation);
         }
@@ -231,7 +231,7 @@ impl Leases {
 }
 
 fn is_current_deadline(held: Option<&Lease>, deadline: Uptime) -> bool {
-    held.is_some_and(|held| held.is_working() && held.deadline == deadline)
+    held.is_some_and(|held| held.is_awaiting_outcome() && held.deadline == deadline)
 }
 
 /// A hasher with one multiplication. That is safe because the log assigns generations, so callers cannot choose
@@ -269,17 +269,17 @@ mod tests {
             position: Position { due: Timestamp::from_millis(1), generation },
             shard: 0,
             id: "id".into(),
-            fired: FiringEntry { time: Timestamp::from_millis(1), index: 1 },
+            firing_entry: FiringEntry { time: Timestamp::from_millis(1), index: 1 },
             attempt: 1,
-            token: Token::default(),
+            token: FencingToken::default(),
             executor: "e".into(),
             session: SessionId(1),
             is_poll: false,
-            instance: 0,
+            process_or_poll_id: 0,
             is_displaced: false,
             is_offer: false,
-            claim_by: Uptime::MAX,
-            stated_duration: Delay::ZERO,
+            claim_deadline: Uptime::MAX,
+            duration_sent_to_executor: Delay::ZERO,
             started_at: Uptime::default(),
             deadline: Uptime::from_millis(deadline),
             phase: LeasePhase::Working,
@@ -303,12 +303,12 @@ mod tests {
         assert!(leases.deadlines_len() < 2_000, "{} deadlines", leases.deadlines_len());
     }
 
-    /// Fails if `extend` does not update `held.deadline`.
+    /// Fails if `set_deadline` does not update `held.deadline`.
     #[test]
     fn an_extended_lease_expires_once_at_its_last_deadline() {
         let mut leases = Leases::default();
         leases.insert(held(5, 100));
-        leases.extend(Generation::from_number(5), Uptime::from_millis(200));
+        leases.set_deadline(Generation::from_number(5), Uptime::from_millis(200));
         assert_eq!(leases.pop_expired(Uptime::from_millis(199)), None);
         assert_eq!(leases.pop_expired(Uptime::from_millis(200)), Some(Generation::from_number(5)));
         assert_eq!(leases.pop_expired(Uptime::from_millis(300)), None);

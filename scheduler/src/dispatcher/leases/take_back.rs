@@ -12,13 +12,13 @@ impl Dispatcher {
     /// Closes the session of a poll whose caller hung up before the response, and takes back all its deliveries.
     pub fn abandon_poll(&mut self, now: Now, session: SessionId) {
         self.close_session(session);
-        for generation in self.leases.generations_where(|held| held.is_working() && held.session == session) {
-            self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+        for generation in self.leases.generations_where(|held| held.is_awaiting_outcome() && held.session == session) {
+            self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
         }
     }
 
     /// Takes back the deliveries of polls whose responses never reached this executor. The session and the leases of a
-    /// poll have its id in `instance`, which is 0 if the executor gave none.
+    /// poll have its id in `process_or_poll_id`, which is 0 if the executor gave none.
     pub(in crate::dispatcher) fn take_back_lost_polls(
         &mut self,
         now: Now,
@@ -32,21 +32,24 @@ impl Dispatcher {
         // The node that served such a poll may hang with its session open, which would get the work again.
         let lost_sessions = self.sessions.iter().filter(|(_, session)| {
             let is_own = *session.executor == *executor && *session.namespace == *namespace;
-            is_own && session.is_poll && session.instance != 0 && poll_ids.contains(&session.instance)
+            is_own
+                && session.is_poll
+                && session.process_or_poll_id != 0
+                && poll_ids.contains(&session.process_or_poll_id)
         });
         for session in lost_sessions.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.close_session(session);
         }
         let lost_leases = self.leases.generations_where(|held| {
-            held.is_working()
+            held.is_awaiting_outcome()
                 && held.is_poll
-                && held.instance != 0
-                && poll_ids.contains(&held.instance)
+                && held.process_or_poll_id != 0
+                && poll_ids.contains(&held.process_or_poll_id)
                 && *held.executor == *executor
                 && self.topics.namespace_of(held.lane).is_some_and(|own| **own == *namespace)
         });
         for generation in lost_leases {
-            self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+            self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
         }
     }
 
@@ -63,7 +66,7 @@ impl Dispatcher {
         self.remove_lease(now, generation);
         if let Some(lane) = self.topics.lane_mut(lane_id) {
             // `put_back_row` drops the lane's ready rows: those that are in memory and wait for an executor.
-            self.ready_bytes -= lane.ready_bytes;
+            self.total_ready_bytes -= lane.ready_bytes;
             let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
             lane.put_back_row(position, effect, Timestamp::from_millis(delivered_ms));
             lane.delivery_wait_cause = Some(WaitCause::NoCredit);

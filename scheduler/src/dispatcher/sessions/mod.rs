@@ -16,7 +16,7 @@ pub(super) use table::{Session, Sessions};
 use super::Dispatcher;
 use super::lanes::DeliveryEffect;
 use super::leases::{Lease, LeaseLoss, LeasePhase, Leases};
-use super::types::{HeldLease, Hello, RowLocation, RowSource, SessionId, Term, WaitCause, Welcome};
+use super::types::{ExecutorLeaseRef, Hello, RowLocation, RowSource, SessionId, TermStart, WaitCause, Welcome};
 use crate::lane::{Generation, TopicId};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Uptime};
@@ -57,12 +57,12 @@ impl Dispatcher {
             namespace: hello.namespace,
             is_poll: hello.is_poll,
             accepts_offers: hello.accepts_offers,
-            handlers: hello.handlers.max(1),
-            instance: hello.instance,
+            handler_count: hello.handler_count.max(1),
+            process_or_poll_id: hello.process_or_poll_id,
             credit: hello.in_flight_max,
             in_flight_max: hello.in_flight_max,
             bytes_left: hello.bytes_max,
-            full_since: now.uptime,
+            out_of_credit_since: now.uptime,
             ..Session::default()
         };
         let executor = session.executor.clone();
@@ -88,18 +88,18 @@ impl Dispatcher {
         if let Some(session) = self.sessions.get_mut(id) {
             session.credit = session.in_flight_max.saturating_sub(adopted.len().try_into().unwrap_or(u32::MAX));
             // A credit of 0 in the hello means the full `in_flight_max`.
-            if hello.credit > 0 {
-                session.credit = session.credit.min(hello.credit);
+            if hello.reduced_initial_credit > 0 {
+                session.credit = session.credit.min(hello.reduced_initial_credit);
             }
         }
         // A lost poll is one whose response never reached the executor.
         self.take_back_lost_polls(now, &namespace, &executor, &hello.lost_polls);
         if !hello.is_poll {
-            self.shares.record_hello(&mut self.topics, &namespace, &executor);
-            self.end_unadopted_leases(now, id, &namespace, &executor, hello.instance, &listed);
+            self.shares.record_all_leases_listed(&mut self.topics, &namespace, &executor);
+            self.end_unadopted_leases(now, id, &namespace, &executor, hello.process_or_poll_id, &listed);
         }
         self.reassign_session_topics(id);
-        Ok(Welcome { session: id, adopted, replaced })
+        Ok(Welcome { session: id, adopted, replaced_session: replaced })
     }
 
     /// Ends the leases of an executor's earlier streams that its new session `id` has not adopted.
@@ -113,13 +113,13 @@ impl Dispatcher {
         listed: &BTreeSet<Generation>,
     ) {
         let lost = self.leases.generations_where(|held| {
-            held.is_working() && !held.is_poll && held.session != id && held.executor == *executor
+            held.is_awaiting_outcome() && !held.is_poll && held.session != id && held.executor == *executor
         });
         for generation in lost {
             let is_in_namespace = |held: &Lease| self.topics.namespace_of(held.lane) == Some(namespace);
             let Some(held) = self.leases.get(generation).filter(|held| is_in_namespace(held)) else { continue };
-            if instance != 0 && held.instance == instance && !listed.contains(&generation) {
-                self.take_back_for_redelivery(now, generation, DeliveryEffect::InDoubt);
+            if instance != 0 && held.process_or_poll_id == instance && !listed.contains(&generation) {
+                self.take_back_for_redelivery(now, generation, DeliveryEffect::PossibleEffect);
             } else if !held.is_displaced {
                 self.fail_lost_attempt(now, generation, LeaseLoss::ExecutorRestarted);
             }
@@ -129,14 +129,14 @@ impl Dispatcher {
     /// Marks the leases of an open stream as displaced, if `hello` comes from another process with the same name. The
     /// old process may still be working, so only their deadlines end such leases.
     fn displace_if_other_process(&mut self, session: SessionId, hello: &Hello) {
-        let instance = self.sessions.get(session).map_or(0, |session| session.instance);
+        let instance = self.sessions.get(session).map_or(0, |session| session.process_or_poll_id);
         // A process changes its instance when it has forgotten work, but it still lists its other leases.
         let lists_own_lease = || {
             hello.held_leases.iter().any(|lease| {
                 self.leases.find_in_flight(lease, &self.topics).is_some_and(|held| held.session == session)
             })
         };
-        if instance == 0 || hello.instance == 0 || instance == hello.instance || lists_own_lease() {
+        if instance == 0 || hello.process_or_poll_id == 0 || instance == hello.process_or_poll_id || lists_own_lease() {
             return;
         }
         self.leases.mark_displaced(session);
@@ -149,7 +149,7 @@ impl Dispatcher {
         session: SessionId,
         executor: &Arc<str>,
         is_poll: bool,
-        lease: &HeldLease,
+        lease: &ExecutorLeaseRef,
         located: Option<RowLocation>,
     ) -> bool {
         let row = match self.leases.get(lease.generation) {
@@ -159,11 +159,11 @@ impl Dispatcher {
                     held.token == lease.token || held.token < lease.token && lease.is_from_earlier_term(&self.term);
                 let is_same_attempt = held.id == lease.id && held.attempt == lease.attempt;
                 // A lease that is listed twice is held once.
-                if !held.is_working() || held.session == session || !is_same_attempt || !is_newest {
+                if !held.is_awaiting_outcome() || held.session == session || !is_same_attempt || !is_newest {
                     return false;
                 }
-                let Lease { lane, position, shard, attempt, fired, .. } = *held;
-                RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, fired }
+                let Lease { lane, position, shard, attempt, firing_entry: fired, .. } = *held;
+                RowLocation { lane, position, shard, attempt, last_ended_lease_token: None, firing_entry: fired }
             }
             None => match located {
                 Some(row)
@@ -185,14 +185,14 @@ impl Dispatcher {
         let topic = self.topics.get(&lane.topic());
         // It does not know the lease's duration either, so it assumes the longest that the topic can have had.
         let longest = topic.map_or(Delay::ZERO, |topic| {
-            topic.lease_duration().max(topic.lease_history.longest_for_due_time(position.due))
+            topic.lease_duration().max(topic.lease_duration_history.longest_former_lease_for(position.due))
         });
         let (started, length) =
-            known_lease.map_or((now.uptime, longest), |held| (held.started_at, held.stated_duration));
+            known_lease.map_or((now.uptime, longest), |held| (held.started_at, held.duration_sent_to_executor));
         let lists_offers = is_poll && self.sessions.get(session).is_some_and(|session| session.accepts_offers);
         let working = self.leases.find_in_flight(lease, &self.topics);
         let is_offer = working.map_or(lists_offers, |held| held.is_offer);
-        let claim_by = working.map_or(Uptime::MAX, |held| held.claim_by);
+        let claim_deadline = working.map_or(Uptime::MAX, |held| held.claim_deadline);
         let progress = lease.progress.clone().or_else(|| working?.progress.clone());
         self.remove_lease(now, lease.generation);
         let deadline = self.lease_deadline(now, lane, started, length);
@@ -200,7 +200,7 @@ impl Dispatcher {
             return false;
         }
         self.exclude_row_from_dispatch(lane, position);
-        let instance = self.sessions.get(session).map_or(0, |session| session.instance);
+        let instance = self.sessions.get(session).map_or(0, |session| session.process_or_poll_id);
         let is_inherited = lease.is_from_earlier_term(&self.term);
         let Some(topic) = self.topics.get_mut(&lane.topic()) else {
             return false;
@@ -213,17 +213,17 @@ impl Dispatcher {
             token: lease.token,
             session,
             is_poll,
-            instance,
+            process_or_poll_id: instance,
             is_offer,
-            claim_by,
-            stated_duration: length,
+            claim_deadline,
+            duration_sent_to_executor: length,
             started_at: started,
             deadline,
             phase: LeasePhase::Working,
             progress,
             ..Lease::new(row, lease.id.clone(), executor.clone())
         };
-        topic.count_started(&held);
+        topic.add_to_in_flight(&held);
         self.leases.insert(held);
         if let Some(session) = self.sessions.get_mut(session) {
             session.in_flight += 1;
@@ -236,7 +236,7 @@ impl Dispatcher {
         if let Some(session) = self.sessions.get_mut(session) {
             session.credit = session.credit.saturating_add(deliveries).min(session.in_flight_max);
         }
-        self.unstall_if_free(now, session);
+        self.unstall_if_accepting_deliveries(now, session);
     }
 
     /// Raises a session's limit of deliveries in flight to `in_flight_max`, and takes back unused credit.
@@ -268,14 +268,14 @@ impl Dispatcher {
     }
 
     /// Returns the shards of a stalled session to it, if it accepts deliveries again.
-    pub(super) fn unstall_if_free(&mut self, now: Now, session: SessionId) {
+    pub(super) fn unstall_if_accepting_deliveries(&mut self, now: Now, session: SessionId) {
         let Some(state) = self.sessions.get_mut(session) else {
             return;
         };
         if state.free_credit() == 0 {
             return;
         }
-        state.full_since = now.uptime;
+        state.out_of_credit_since = now.uptime;
         if std::mem::take(&mut state.stalled) {
             self.reassign_session_topics(session);
         }
@@ -309,10 +309,10 @@ impl Dispatcher {
         for lane in &mut topic.lanes {
             let bytes = lane.ready_bytes;
             lane.redistribute(&topic.shards);
-            self.ready_bytes -= bytes - lane.ready_bytes;
+            self.total_ready_bytes -= bytes - lane.ready_bytes;
         }
         // Only topics with executors take part in the round robin.
-        let served_topics = &mut self.namespace_turns[topic.namespace_index].topics;
+        let served_topics = &mut self.round_robin_by_namespace[topic.namespace_index].topics;
         match (served_topics.binary_search(&id), topic.shards.members().is_empty()) {
             (Err(index), false) => served_topics.insert(index, id),
             (Ok(index), true) => drop(served_topics.remove(index)),
@@ -322,7 +322,7 @@ impl Dispatcher {
             lane.delivery_wait_cause = Some(WaitCause::NoExecutor);
         }
         // The topic's executors must be notified of their new numbers of shards.
-        self.unannounced_topics.insert(id);
+        self.topics_with_unannounced_shards.insert(id);
     }
 }
 
@@ -331,12 +331,13 @@ impl Leases {
     /// dispatcher already holds.
     fn locate_inherited_rows(
         &self,
-        term: &Term,
+        term: &TermStart,
         namespace: &str,
-        held: &[HeldLease],
+        held: &[ExecutorLeaseRef],
         source: &dyn RowSource,
     ) -> Result<Vec<Option<RowLocation>>, StoreError> {
-        let is_unknown = |lease: &HeldLease| self.get(lease.generation).is_none() && lease.is_from_earlier_term(term);
+        let is_unknown =
+            |lease: &ExecutorLeaseRef| self.get(lease.generation).is_none() && lease.is_from_earlier_term(term);
         let (indexes, keys): (Vec<usize>, Vec<_>) = held
             .iter()
             .enumerate()
@@ -345,7 +346,7 @@ impl Leases {
             .unzip();
         let mut located = vec![None; held.len()];
         if !keys.is_empty() {
-            for (index, row) in indexes.into_iter().zip(source.locate(namespace, &keys)?) {
+            for (index, row) in indexes.into_iter().zip(source.locate_fired(namespace, &keys)?) {
                 located[index] = row;
             }
         }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::dispatcher::types::{Action, Config, Delivery, Origin, OutcomeResult, OutcomeVerdict, SessionId};
+use crate::dispatcher::types::{Action, Config, Delivery, OutcomeResult, OutcomeSender, OutcomeVerdict, SessionId};
 use crate::lane::TopicId;
 use crate::reply::Receipt;
 use crate::time::Uptime;
@@ -23,9 +23,9 @@ pub struct Session {
     pub is_poll: bool,
     pub accepts_offers: bool,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
-    pub handlers: u32,
+    pub handler_count: u32,
     /// 0 if the executor gives none.
-    pub instance: u64,
+    pub process_or_poll_id: u64,
     /// Number of further deliveries that the executor allows.
     pub credit: u32,
     pub in_flight: u32,
@@ -37,7 +37,7 @@ pub struct Session {
     /// Whether its shards were moved to other executors until it responds again.
     pub stalled: bool,
     /// Since when it has accepted no deliveries. Meaningful only while `free_credit()` is 0.
-    pub full_since: Uptime,
+    pub out_of_credit_since: Uptime,
     /// Deliveries collected during the current call of `Dispatcher::poll`.
     pub outbox: Vec<Delivery>,
     pub outbox_bytes: usize,
@@ -67,7 +67,7 @@ pub struct Sessions {
     /// Sessions with deliveries in their outbox.
     unflushed: BTreeSet<SessionId>,
     /// Verdicts that wait to be sent, including those for unary calls.
-    unsent_verdicts: BTreeMap<Origin, Vec<OutcomeResult>>,
+    unsent_outcome_results: BTreeMap<OutcomeSender, Vec<OutcomeResult>>,
     poll_deliveries: u64,
 }
 
@@ -98,7 +98,7 @@ impl Sessions {
 
     /// Removes a session, and drops its unsent verdicts.
     pub fn remove(&mut self, id: SessionId) -> Option<Session> {
-        self.unsent_verdicts.remove(&Origin::Session(id));
+        self.unsent_outcome_results.remove(&OutcomeSender::Session(id));
         self.by_id.remove(&id)
     }
 
@@ -134,7 +134,7 @@ impl Sessions {
         }
         *free_credit = if session.bytes_left == 0 { 0 } else { *free_credit - 1 };
         if *free_credit == 0 {
-            session.full_since = now;
+            session.out_of_credit_since = now;
         }
         if session.outbox.is_empty() {
             self.unflushed.insert(id);
@@ -161,17 +161,23 @@ impl Sessions {
     }
 
     /// Queues the verdict on an outcome, unless its session is closed.
-    pub fn queue_verdict(&mut self, to: Origin, sequence: u64, verdict: OutcomeVerdict, receipt: Option<Receipt>) {
-        if let Origin::Session(session) = to
+    pub fn queue_verdict(
+        &mut self,
+        to: OutcomeSender,
+        sequence: u64,
+        verdict: OutcomeVerdict,
+        receipt: Option<Receipt>,
+    ) {
+        if let OutcomeSender::Session(session) = to
             && !self.by_id.contains_key(&session)
         {
             return;
         }
-        self.unsent_verdicts.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
+        self.unsent_outcome_results.entry(to).or_default().push(OutcomeResult { sequence, verdict, receipt });
     }
 
-    pub fn flush_verdicts(&mut self, actions: &mut Vec<Action>) {
-        for (to, results) in std::mem::take(&mut self.unsent_verdicts) {
+    pub fn flush_outcome_results(&mut self, actions: &mut Vec<Action>) {
+        for (to, results) in std::mem::take(&mut self.unsent_outcome_results) {
             actions.push(Action::Results { to, results });
         }
     }

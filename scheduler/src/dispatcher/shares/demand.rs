@@ -5,13 +5,13 @@
 //! each of which has one *token* in the partition's token bucket.
 
 use super::unknown_leases::{SCAN_BYTES, SCAN_ROWS};
-use crate::command::LimitPart;
+use crate::command::ShareOfLimit;
 use crate::dispatcher::deliver::earlier;
 use crate::dispatcher::lanes::LaneState;
 use crate::dispatcher::types::RowSource;
 use crate::dispatcher::{Dispatcher, TopicState};
 use crate::lane::Position;
-use crate::shares::{Report, ShareState, Usage, rate_units};
+use crate::shares::{ShareReport, ShareState, Usage, total_rate_units};
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
 
@@ -53,7 +53,8 @@ impl DemandReporter {
 /// Reduces each demand to whether it is below, at or above the grant.
 fn coarse_state(state: ShareState) -> ShareState {
     let reduce = |usage: Usage| {
-        let wanted = u32::from(usage.wanted >= usage.part.granted) + u32::from(usage.wanted > usage.part.granted);
+        let wanted = u32::from(usage.wanted >= usage.partition_share.granted)
+            + u32::from(usage.wanted > usage.partition_share.granted);
         Usage { wanted, ..usage }
     };
     ShareState { slots: reduce(state.slots), rate: reduce(state.rate), ..state }
@@ -67,19 +68,20 @@ impl LaneState {
         if ready == WAITING_MAX {
             return Ok(ready);
         }
-        if let Some((_, count)) = self.waiting_count.filter(|(cursor, _)| *cursor == self.cursor) {
+        if let Some((_, count)) = self.cached_due_row_count.filter(|(cursor, _)| *cursor == self.read_cursor) {
             return Ok(ready + count);
         }
         let id = self.id;
         let count = |from: Position, to: Position| -> Result<u32, StoreError> {
-            let counted = if from <= to { source.count(id, from, to, WAITING_MAX as usize)? } else { None };
+            let counted =
+                if from <= to { source.last_position_and_count(id, from, to, WAITING_MAX as usize)? } else { None };
             Ok(counted.map_or(0, |(_, count)| count as u32))
         };
         let fired_to = self.last_fired_position(watermark);
         self.skip_ended(fired_to, source)?;
-        let mut unread_rows = if self.may_have_unread { count(self.cursor, fired_to)? } else { 0 };
+        let mut unread_rows = if self.may_have_unread_rows { count(self.read_cursor, fired_to)? } else { 0 };
         if let Some(released) = self.marks.released.filter(|_| self.may_have_unreleased) {
-            let unreleased = count(released.next().max(self.marks.floor), Position::end_of(watermark))?;
+            let unreleased = count(released.next().max(self.marks.floor), Position::last_possible_at(watermark))?;
             self.may_have_unreleased = unreleased > 0;
             unread_rows += unreleased;
         }
@@ -87,7 +89,7 @@ impl LaneState {
             self.delivery_wait_cause = None;
             self.firing_wait_cause = None;
         }
-        self.waiting_count = Some((self.cursor, unread_rows));
+        self.cached_due_row_count = Some((self.read_cursor, unread_rows));
         Ok(ready + unread_rows)
     }
 
@@ -96,17 +98,17 @@ impl LaneState {
         // The first row has rarely ended, so it is read alone.
         let mut rows = Vec::new();
         let mut rows_max = 1;
-        while self.may_have_unread && self.cursor <= to {
-            let scanned = source.rows(self.id, self.cursor, to, rows_max, SCAN_BYTES, &mut rows)?;
+        while self.may_have_unread_rows && self.read_cursor <= to {
+            let scanned = source.read_unended_rows(self.id, self.read_cursor, to, rows_max, SCAN_BYTES, &mut rows)?;
             if let Some(row) = rows.first() {
-                self.cursor = row.position;
+                self.read_cursor = row.position;
                 return Ok(());
             }
             rows_max = SCAN_ROWS;
-            self.cursor = scanned.last.map_or(self.cursor, Position::next);
-            self.may_have_unread = scanned.has_more && scanned.last.is_some();
+            self.read_cursor = scanned.last_scanned_position.map_or(self.read_cursor, Position::next);
+            self.may_have_unread_rows = scanned.has_more && scanned.last_scanned_position.is_some();
         }
-        self.may_have_unread = false;
+        self.may_have_unread_rows = false;
         Ok(())
     }
 }
@@ -133,15 +135,19 @@ impl TopicState {
         let tokens = self.available_rate_tokens(now);
         let limit_share = self.limit_share.as_deref_mut()?;
         let settings = &self.info.settings;
-        let usage = |total: u32, part: LimitPart, used: u32, waiting: u32| {
+        let usage = |total: u32, part: ShareOfLimit, used: u32, waiting: u32| {
             let wanted = used.saturating_add(waiting);
             let is_unbounded = waiting == WAITING_MAX && wanted > part.granted;
-            Usage { total, part, wanted: if is_unbounded { total } else { wanted.min(total) } }
+            Usage {
+                total_limit: total,
+                partition_share: part,
+                wanted: if is_unbounded { total } else { wanted.min(total) },
+            }
         };
         let (assignment, mut slots, rate) = limit_share
             .stored
             .as_ref()
-            .map(|share| (share.assignment, share.concurrency, share.rate))
+            .map(|share| (share.assignment_id, share.concurrency, share.rate))
             .unwrap_or_default();
         if settings.concurrency_total > 0 {
             // No other partition may get the slots that are in use here.
@@ -154,24 +160,24 @@ impl TopicState {
             slots: usage(settings.concurrency_total, slots, used, waiting),
             // Work without a slot cannot use the rate.
             rate: usage(
-                rate_units(settings.rate_per_second_total),
+                total_rate_units(settings.rate_per_second_total),
                 rate,
                 tokens_spent,
                 waiting.min(free.unwrap_or(waiting)),
             ),
-            has_delivered: limit_share.has_delivered,
+            has_delivered_since_grant: limit_share.has_delivered,
             has_executor: now < limit_share.has_executor_until,
         };
         let report_at = limit_share.reporter.update(now, state);
         let units = limit_share.rate_units;
-        earlier(report_at, (tokens_spent > 0).then(|| self.rate_tokens_at(units)))
+        earlier(report_at, (tokens_spent > 0).then(|| self.time_when_rate_tokens_reach(units)))
     }
 }
 
 impl Dispatcher {
     /// Returns the reports for the coordinator that have changed, or `all` of them. The caller must ask for all after a
     /// report may have been lost, and when the coordinator changes.
-    pub fn take_share_reports(&mut self, all: bool) -> Vec<Report> {
+    pub fn take_share_reports(&mut self, all: bool) -> Vec<ShareReport> {
         let mut reports = Vec::new();
         for id in &self.shares.topic_ids {
             let Some(TopicState { info, limit_share: Some(limit_share), .. }) = self.topics.get_mut(id) else {
@@ -183,7 +189,7 @@ impl Dispatcher {
                     *reported = state;
                 }
                 self.shares.last_report_sequence += 1;
-                reports.push(Report {
+                reports.push(ShareReport {
                     namespace: info.namespace.to_string(),
                     topic: info.name.to_string(),
                     partition: self.config.partition,

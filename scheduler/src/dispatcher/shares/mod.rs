@@ -22,11 +22,11 @@ use std::collections::BTreeSet;
 use super::deliver::earlier;
 use super::leases::Leases;
 use super::proposals::{Proposal, Proposals};
-use super::types::{Config, RowSource, Term};
+use super::types::{Config, RowSource, TermStart};
 use super::{Dispatcher, Sessions, TopicState, Topics};
-use crate::command::{Kind, LimitPart, SetShare, Share};
+use crate::command::{CommandKind, SetShare, Share, ShareOfLimit};
 use crate::lane::TopicId;
-use crate::shares::{Assignment, rate_units};
+use crate::shares::{ShareAssignment, total_rate_units};
 use crate::store::StoreError;
 use crate::time::{Delay, Now, Timestamp, Uptime};
 use demand::DemandReporter;
@@ -49,7 +49,7 @@ pub(super) struct LimitShare {
     /// The share that is being committed.
     proposed: Option<Share>,
     /// The latest assignment, until it is committed.
-    assignment: Option<Assignment>,
+    assignment: Option<ShareAssignment>,
     pub unknown_leases: UnknownLeases,
     /// The units of rate that the topic's buckets stand for, and their rate in thousandths of a trigger per second.
     pub rate_units: u32,
@@ -64,11 +64,11 @@ pub(super) struct LimitShare {
 impl LimitShare {
     /// Returns the part of a limit that holds whether or not the proposal in flight is committed. Returns `None` while
     /// the even share applies.
-    fn part_in_force(&self, part: fn(&Share) -> LimitPart) -> Option<LimitPart> {
+    fn part_in_force(&self, part: fn(&Share) -> ShareOfLimit) -> Option<ShareOfLimit> {
         let stored = self.stored.as_ref().map(part);
         let Some(proposed) = self.proposed.as_ref().map(part) else { return stored };
         let stored = stored.unwrap_or_default();
-        Some(LimitPart {
+        Some(ShareOfLimit {
             granted: stored.granted.min(proposed.granted),
             reserved: stored.reserved.min(proposed.reserved),
         })
@@ -114,7 +114,7 @@ impl TopicState {
     }
 
     /// Returns this partition's part of the rate, or `None` while the even share applies.
-    pub(super) fn rate_share(&self) -> Option<LimitPart> {
+    pub(super) fn rate_share(&self) -> Option<ShareOfLimit> {
         self.limit_share.as_ref()?.part_in_force(|share| share.rate)
     }
 
@@ -130,28 +130,28 @@ impl TopicState {
         };
         let rate_tokens = self
             .firing_bucket
-            .fill(now, limit_share.rate_milli)
-            .min(self.delivery_bucket.fill(now, limit_share.rate_milli));
+            .refill_and_count_tokens(now, limit_share.rate_milli)
+            .min(self.delivery_bucket.refill_and_count_tokens(now, limit_share.rate_milli));
         u32::try_from(rate_tokens).unwrap_or(u32::MAX)
     }
 
     /// Returns when both buckets will hold this many tokens.
-    pub(super) fn rate_tokens_at(&self, rate_tokens: u32) -> Uptime {
+    pub(super) fn time_when_rate_tokens_reach(&self, rate_tokens: u32) -> Uptime {
         let rate = self.limit_share.as_ref().map_or(0, |limit_share| limit_share.rate_milli);
         self.firing_bucket
-            .time_when_holding(rate_tokens.into(), rate)
-            .max(self.delivery_bucket.time_when_holding(rate_tokens.into(), rate))
+            .time_when_tokens_available(rate_tokens.into(), rate)
+            .max(self.delivery_bucket.time_when_tokens_available(rate_tokens.into(), rate))
     }
 
     /// Adapts the buckets to the share. Partitions pass units of a topic's rate to each other. The giver removes one
     /// token for each unit and the receiver adds one, so the cluster's total stays the same.
     fn resize_buckets(&mut self, now: Uptime) {
-        let Some(LimitPart { reserved: units, .. }) = self.rate_share() else { return };
+        let Some(ShareOfLimit { reserved: units, .. }) = self.rate_share() else { return };
         let Some(limit_share) = self.limit_share.as_deref_mut() else { return };
         for bucket in [&mut self.firing_bucket, &mut self.delivery_bucket] {
-            bucket.fill(now, limit_share.rate_milli);
+            bucket.refill_and_count_tokens(now, limit_share.rate_milli);
             if limit_share.rate_units == 0 {
-                bucket.empty();
+                bucket.discard_all_tokens();
             }
             bucket.put_back(units.saturating_sub(limit_share.rate_units).into());
             bucket.take(limit_share.rate_units.saturating_sub(units).into());
@@ -159,14 +159,15 @@ impl TopicState {
         let total = self.info.settings.rate_per_second_total;
         let milli = (u64::from(total) * 1_000).saturating_mul(units.into());
         limit_share.rate_units = units;
-        limit_share.rate_milli = milli.checked_div(rate_units(total).into()).unwrap_or(0);
+        limit_share.rate_milli = milli.checked_div(total_rate_units(total).into()).unwrap_or(0);
     }
 
     /// Proposes the share that is being committed. The command is idempotent.
     pub(super) fn propose_share(&self, proposals: &mut Proposals) {
         let topic = self.info.id;
         if let Some(share) = self.limit_share.as_ref().and_then(|limit_share| limit_share.proposed.clone()) {
-            proposals.propose(Kind::SetShare(SetShare { topic: topic.0, share }), Proposal::Share { topic });
+            proposals
+                .propose(CommandKind::SetShare(SetShare { topic_id: topic.0, share }), Proposal::ShareChange { topic });
         }
     }
 
@@ -205,8 +206,8 @@ impl TopicState {
         if is_same {
             return;
         }
-        let (absent, may_be_unlisted) = limit_share.unknown_leases.possible_holders();
-        names.extend(absent);
+        let (possible_holders, may_be_unlisted) = limit_share.unknown_leases.possible_holders();
+        names.extend(possible_holders);
         let positions = self.lanes.iter().flat_map(|lane| &lane.leased_positions);
         // A row that is withheld from delivery while it is aborted or completed has a lease, but no executor.
         for held in positions.filter_map(|at| leases.get(at.generation)).filter(|held| !held.executor.is_empty()) {
@@ -226,11 +227,11 @@ impl TopicState {
         let limit_share = self.limit_share.as_deref_mut().filter(|limit_share| limit_share.proposed.is_none())?;
         let stored = limit_share.stored.clone().unwrap_or_default();
         limit_share.assignment.take_if(|assignment| {
-            assignment.id <= stored.assignment || assignment.settings_version != limit_share.settings_version
+            assignment.id <= stored.assignment_id || assignment.settings_version != limit_share.settings_version
         });
         let mut share = stored.clone();
         if let Some(assignment) = &limit_share.assignment {
-            share.assignment = assignment.id;
+            share.assignment_id = assignment.id;
             if let Some(grants) = assignment.grants {
                 share.concurrency.granted = grants.slots;
                 share.rate.granted = grants.rate;
@@ -266,8 +267,8 @@ impl Dispatcher {
         // A restore combines partitions from different moments, and may copy one share into two partitions. So the
         // grants of a share from another epoch are dropped.
         let share = share.cloned().map(|share| match share {
-            Share { revision, long_leases_until_ms, .. } if share.epoch != epoch => {
-                Share { epoch, revision, long_leases_until_ms, ..Share::default() }
+            Share { revision, long_leases_until_ms, .. } if share.cluster_epoch != epoch => {
+                Share { cluster_epoch: epoch, revision, long_leases_until_ms, ..Share::default() }
             }
             share => share,
         });
@@ -295,16 +296,17 @@ impl Dispatcher {
         topic.resize_buckets(now.uptime);
         if is_first && has_share {
             // The previous leader may have spent the tokens.
-            topic.firing_bucket.empty();
-            topic.delivery_bucket.empty();
+            topic.firing_bucket.discard_all_tokens();
+            topic.delivery_bucket.discard_all_tokens();
         }
     }
 
     /// Accepts an assignment of the coordinator. A report follows even if the assignment is outdated or repeated.
-    pub fn assign_share(&mut self, assignment: Assignment) {
-        let topic = self.topics.named_mut(&assignment.namespace.as_str().into(), &assignment.topic.as_str().into());
+    pub fn assign_share(&mut self, assignment: ShareAssignment) {
+        let topic =
+            self.topics.find_by_name_mut(&assignment.namespace.as_str().into(), &assignment.topic.as_str().into());
         let Some(limit_share) = topic.and_then(|topic| topic.limit_share.as_deref_mut()) else { return };
-        let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment)
+        let is_new = limit_share.stored.as_ref().is_none_or(|share| assignment.id > share.assignment_id)
             && limit_share.assignment.as_ref().is_none_or(|known| assignment.id > known.id);
         if is_new && assignment.settings_version == limit_share.settings_version {
             limit_share.assignment = Some(assignment);
@@ -314,7 +316,7 @@ impl Dispatcher {
     }
 
     /// Returns whether a concurrency limit counts leases of an earlier leader that no executor has presented.
-    pub fn has_unknown_leases(&self) -> bool {
+    pub fn counts_unreported_inherited_leases(&self) -> bool {
         let mut shares = self.shares.topic_ids.iter().filter_map(|id| self.topics.get(id)?.limit_share.as_ref());
         shares.any(|limit_share| limit_share.unknown_leases.count() > 0)
     }
@@ -341,12 +343,12 @@ impl ShareTracker {
     }
 
     /// Records that an executor has listed all its leases in a hello, the first message of its stream.
-    pub fn record_hello(&self, topics: &mut Topics, namespace: &str, executor: &str) {
+    pub fn record_all_leases_listed(&self, topics: &mut Topics, namespace: &str, executor: &str) {
         for id in &self.topic_ids {
             if let Some(TopicState { info, limit_share: Some(limit_share), .. }) = topics.get_mut(id)
                 && *info.namespace == *namespace
             {
-                limit_share.unknown_leases.record_hello(executor);
+                limit_share.unknown_leases.record_all_leases_listed(executor);
             }
         }
     }
@@ -356,14 +358,20 @@ impl ShareTracker {
         &self,
         now: Uptime,
         config: &Config,
-        term: &Term,
+        term: &TermStart,
         topics: &mut Topics,
         source: &dyn RowSource,
     ) -> Result<(), StoreError> {
         for id in &self.topic_ids {
-            if let Some(TopicState { lanes, lease_history, limit_share: Some(limit_share), .. }) = topics.get_mut(id) {
+            if let Some(TopicState {
+                lanes,
+                lease_duration_history: lease_history,
+                limit_share: Some(limit_share),
+                ..
+            }) = topics.get_mut(id)
+            {
                 let slack = config.lease_slack;
-                limit_share.unknown_leases.update(now, lanes, lease_history, slack, term.watermark, source)?;
+                limit_share.unknown_leases.update(now, lanes, lease_history, slack, term.watermark_at_start, source)?;
             }
         }
         Ok(())
@@ -386,22 +394,24 @@ impl ShareTracker {
         for id in &self.topic_ids {
             let Some(topic) = topics.get_mut(id) else { continue };
             topic.record_executors(now, sessions);
-            let waiting = topic.count_waiting(watermark, source)?;
-            let next_share = topic.next_share(now, waiting > 0, sessions, leases);
+            let deliverable_backlog = topic.count_waiting(watermark, source)?;
+            let next_share = topic.next_share(now, deliverable_backlog > 0, sessions, leases);
             let Some(limit_share) = topic.limit_share.as_deref_mut() else { continue };
             let is_changed = next_share.is_some();
             let expiry = limit_share.unknown_leases.expires_at();
             if let Some(share) = next_share {
                 let revision = share.revision.saturating_add(1);
-                limit_share.proposed = Some(Share { epoch, revision, ..share });
+                limit_share.proposed = Some(Share { cluster_epoch: epoch, revision, ..share });
                 topic.resize_buckets(now);
             }
             let units_to_return = topic.rate_share().map_or(0, |part| part.reserved.saturating_sub(part.granted));
-            let returnable_at =
-                (units_to_return > 0).then(|| topic.rate_tokens_at(units_to_return)).filter(|at| *at > now);
+            let returnable_at = (units_to_return > 0)
+                .then(|| topic.time_when_rate_tokens_reach(units_to_return))
+                .filter(|at| *at > now);
             // `update_demand` returns when the report must be updated again.
-            self.next_change =
-                [topic.update_demand(now, waiting), expiry, returnable_at].into_iter().fold(self.next_change, earlier);
+            self.next_change = [topic.update_demand(now, deliverable_backlog), expiry, returnable_at]
+                .into_iter()
+                .fold(self.next_change, earlier);
             if is_changed {
                 topic.propose_share(proposals);
             }

@@ -35,13 +35,13 @@ pub struct UnknownLeases {
 }
 
 impl UnknownLeases {
-    pub fn new(share: &Share, until: Uptime) -> Self {
+    pub fn new(share: &Share, leases_expire_at: Uptime) -> Self {
         let absent_executors = share.executors.iter().cloned().collect();
         let has_unlisted = share.has_unlisted_executors;
         let mut unknown_leases = UnknownLeases {
             // After a decrease of the share, `reserved` still includes the slots that may be in use.
             count: share.concurrency.reserved,
-            expires_at: until,
+            expires_at: leases_expire_at,
             absent_executors,
             has_unlisted_executors: has_unlisted,
             ..UnknownLeases::default()
@@ -64,7 +64,7 @@ impl UnknownLeases {
     }
 
     /// Records that an executor has listed all its leases.
-    pub fn record_hello(&mut self, executor: &str) {
+    pub fn record_all_leases_listed(&mut self, executor: &str) {
         self.absent_executors.remove(executor);
         self.clear_if_all_known();
     }
@@ -100,15 +100,16 @@ impl UnknownLeases {
                 let to = lane.last_fired_position(watermark);
                 while from <= to {
                     let mut rows = Vec::new();
-                    let scanned = source.rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
+                    let scanned = source.read_unended_rows(lane.id, from, to, SCAN_ROWS, SCAN_BYTES, &mut rows)?;
                     unended_rows +=
                         rows.iter().filter(|row| !self.adopted_leases.contains(&row.position.generation)).count();
-                    let lease = rows.first().map(|oldest| lease_history.longest_for_due_time(oldest.position.due));
+                    let lease = rows.first().map(|oldest| lease_history.longest_former_lease_for(oldest.position.due));
                     if let Some(lease) = lease.filter(|lease| *lease > Delay::ZERO) {
                         self.expires_at = self.expires_at.max(now.after(lease).after(lease_slack));
                     }
-                    let Some(last) =
-                        scanned.last.filter(|_| scanned.has_more && (unended_rows < count_max || rows.is_empty()))
+                    let Some(last) = scanned
+                        .last_scanned_position
+                        .filter(|_| scanned.has_more && (unended_rows < count_max || rows.is_empty()))
                     else {
                         break;
                     };

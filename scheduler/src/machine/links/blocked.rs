@@ -8,9 +8,9 @@ use prost::Message;
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::PartitionWriter;
-use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
+use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::record::links::TriggerLinks;
-use crate::record::{IdRecord, Stage, Trigger, corrupt, encode_trigger};
+use crate::record::{IdRecord, Stage, Trigger, corrupt_row_error, encode_trigger};
 use crate::store::StoreError;
 use crate::time::Timestamp;
 
@@ -34,15 +34,19 @@ impl BlockedTrigger {
 
 impl Linker<'_, '_, '_> {
     /// Stores a blocked trigger whose links have changed, and unblocks it if no obstacle is left.
-    pub(super) fn unblock_or_store(&mut self, namespace: &str, blocked: BlockedTrigger) -> Result<(), StoreError> {
-        if !blocked.links.waits_for_triggers()
+    pub(super) fn store_and_unblock_if_ready(
+        &mut self,
+        namespace: &str,
+        blocked: BlockedTrigger,
+    ) -> Result<(), StoreError> {
+        if !blocked.links.waits_for_dependencies_or_children()
             && self.try_take_concurrency_slot(namespace, &blocked.id, &blocked.links)?
         {
             return unblock(self.partition, namespace, blocked);
         }
         let BlockedTrigger { id, record, trigger, links, .. } = blocked;
         let row = encode_trigger(&id, &Trigger { links: Some(links), ..trigger });
-        self.partition.overlay.put(&keys::trigger(record.lane, record.position), row);
+        self.partition.buffered_store.put(&keys::trigger(record.lane, record.position), row);
         self.partition.notify_watchers(namespace, &id);
         Ok(())
     }
@@ -57,10 +61,10 @@ pub(super) fn load_blocked(
     first_generation: u64,
 ) -> Result<Option<BlockedTrigger>, StoreError> {
     let hash = IdHash::of(namespace, id);
-    let record = IdRecord::load(partition.overlay, hash)?;
+    let record = IdRecord::load(partition.buffered_store, hash)?;
     let Some(record) = record.filter(|record| record.stage == Stage::Blocked) else { return Ok(None) };
     let (id, mut trigger) = partition.read_trigger(&record)?;
-    let links = trigger.links.take().ok_or_else(|| corrupt("trigger"))?;
+    let links = trigger.links.take().ok_or_else(|| corrupt_row_error("trigger"))?;
     Ok((links.first_generation == first_generation).then_some(BlockedTrigger { hash, id, record, trigger, links }))
 }
 
@@ -76,7 +80,7 @@ pub(super) fn unblock(
     let BlockedTrigger { hash, id, record, trigger, links } = blocked;
     let class = links.first_attempt_class()?;
     let original_due = record.position.due;
-    let due = original_due.max(partition.now.next());
+    let due = original_due.max(partition.now.next_millisecond());
     let trigger = Trigger { links: Some(links), blocked_ms: due.since(original_due).as_millis(), ..trigger };
     move_row(partition, hash, &id, record, &trigger, class, due);
     partition.notify_watchers(namespace, &id);
@@ -87,7 +91,7 @@ pub(super) fn unblock(
 pub(super) fn block(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
-    lookup: IdLookup,
+    lookup: IdRecordWithState,
 ) -> Result<(), StoreError> {
     let (id, trigger) = partition.read_trigger(&lookup.record)?;
     let original_due =

@@ -18,13 +18,13 @@ use crate::keys::{self, IdHash};
 use crate::machine::idempotency::RequestKind;
 use crate::machine::triggers::target::require_generation;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
-use crate::record::corrupt;
-use crate::record::links::{self, FollowUpMoves, Parent, TriggerLinks};
+use crate::record::corrupt_row_error;
+use crate::record::links::{self, FollowUpMoves, ParentRow, TriggerLinks};
 use crate::reply::{ChildCounts, LinkProblem, Receipt, Refusal, Reply};
 use crate::store::StoreError;
 
 use super::blocked::load_blocked;
-use super::follow_up::FollowUpWork;
+use super::follow_up::FollowUpWorkDone;
 use super::{Linker, links_of};
 
 /// The state of a child, as far as its parent distinguishes it.
@@ -41,7 +41,7 @@ impl ApplyContext<'_, '_> {
     /// Closes a parent. A duplicate request changes nothing, so that it cannot close a later parent with the same id.
     pub(crate) fn close_children(&mut self, command: &CloseChildren) -> Result<Reply, CommandError> {
         let CloseChildren { namespace, id, request_id, .. } = command;
-        self.deduplication_window.validate(request_id)?;
+        self.deduplication_window.reject_malformed_or_too_old(request_id)?;
         let mut lookup = self.partition.require_trigger(namespace, id)?;
         let is_duplicate = self
             .deduplication_window
@@ -60,7 +60,7 @@ impl ApplyContext<'_, '_> {
             },
         };
         if is_duplicate {
-            return Ok(Reply::Closed(counts));
+            return Ok(Reply::ChildrenClosed(counts));
         }
         if let Some(parent) = parent.as_mut().filter(|parent| !parent.counts.closed) {
             parent.counts.closed = true;
@@ -79,15 +79,15 @@ impl ApplyContext<'_, '_> {
             );
             self.partition.put_id_record(lookup.hash, &lookup.record);
         }
-        Ok(Reply::Closed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
+        Ok(Reply::ChildrenClosed(counts.map(|counts| ChildCounts { closed: true, ..counts })))
     }
 }
 
 impl Linker<'_, '_, '_> {
     /// Begins to count the children of a new trigger, if it is a parent.
     pub(super) fn start_counting_children(&mut self, namespace: &str, id: &str, links: &TriggerLinks) {
-        if let Some(children) = links.children {
-            self.store_parent(&Parent {
+        if let Some(children) = links.parent_options {
+            self.store_parent(&ParentRow {
                 namespace: namespace.to_owned(),
                 id: id.to_owned(),
                 first_generation: links.first_generation,
@@ -98,7 +98,11 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Counts a new trigger as pending if it has a parent, and returns that parent.
-    pub(super) fn add_child(&mut self, namespace: &str, child: &TriggerLinks) -> Result<Option<Parent>, CommandError> {
+    pub(super) fn count_in_parent_if_any(
+        &mut self,
+        namespace: &str,
+        child: &TriggerLinks,
+    ) -> Result<Option<ParentRow>, CommandError> {
         let id = &child.parent;
         if id.is_empty() {
             return Ok(None);
@@ -128,7 +132,7 @@ impl Linker<'_, '_, '_> {
         let parent = load_parent(self.partition, namespace, &child.parent)?;
         let Some(mut parent) = parent.filter(|parent| parent.has_child(child)) else { return Ok(()) };
         let old_count = count_for(&mut parent, from);
-        *old_count = old_count.checked_sub(1).ok_or_else(|| corrupt("children"))?;
+        *old_count = old_count.checked_sub(1).ok_or_else(|| corrupt_row_error("children"))?;
         *count_for(&mut parent, to) += 1;
         self.store_parent(&parent);
         Ok(())
@@ -139,21 +143,23 @@ impl Linker<'_, '_, '_> {
         &mut self,
         namespace: &str,
         id: &str,
-        work: &mut FollowUpWork,
+        work_done: &mut FollowUpWorkDone,
     ) -> Result<(), StoreError> {
         let Some(parent) = load_parent(self.partition, namespace, id)?.filter(are_children_finished) else {
             return Ok(());
         };
-        let mut blocked =
-            load_blocked(self.partition, namespace, id, parent.first_generation)?.ok_or_else(|| corrupt("children"))?;
-        self.partition.overlay.delete(&keys::parent_row(blocked.hash));
+        let mut blocked = load_blocked(self.partition, namespace, id, parent.first_generation)?
+            .ok_or_else(|| corrupt_row_error("children"))?;
+        self.partition.buffered_store.delete(&keys::parent_row(blocked.hash));
         blocked.links.final_child_counts = Some(parent.counts);
-        work.count_move(blocked.row_bytes());
-        self.unblock_or_store(namespace, blocked)
+        work_done.count_move(blocked.row_bytes());
+        self.store_and_unblock_if_ready(namespace, blocked)
     }
 
-    fn store_parent(&mut self, parent: &Parent) {
-        self.partition.overlay.put(&keys::parent_row(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
+    fn store_parent(&mut self, parent: &ParentRow) {
+        self.partition
+            .buffered_store
+            .put(&keys::parent_row(IdHash::of(&parent.namespace, &parent.id)), links::encode(parent));
         if are_children_finished(parent) {
             self.follow_ups.push(&parent.namespace, FollowUpMoves::FinalizeChildCounts(parent.id.clone()));
         }
@@ -168,15 +174,15 @@ pub(super) fn stop_counting_children(
     links: &TriggerLinks,
 ) {
     if links.waits_for_children() {
-        partition.overlay.delete(&keys::parent_row(IdHash::of(namespace, id)));
+        partition.buffered_store.delete(&keys::parent_row(IdHash::of(namespace, id)));
     }
 }
 
 /// Returns why the trigger with this id accepts no child.
 fn parent_problem(partition: &PartitionWriter<'_, '_>, namespace: &str, id: &str) -> Result<LinkProblem, StoreError> {
     let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(LinkProblem::UnknownParent) };
-    let is_finished =
-        lookup.state.has_ended() || links_of(partition, &lookup.record)?.is_some_and(|links| links.children.is_some());
+    let is_finished = lookup.state.has_ended()
+        || links_of(partition, &lookup.record)?.is_some_and(|links| links.parent_options.is_some());
     Ok(if is_finished { LinkProblem::FinishedParent } else { LinkProblem::NotParent })
 }
 
@@ -184,15 +190,15 @@ pub(super) fn load_parent(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
     id: &str,
-) -> Result<Option<Parent>, StoreError> {
-    links::get(partition.overlay, &keys::parent_row(IdHash::of(namespace, id)))
+) -> Result<Option<ParentRow>, StoreError> {
+    links::get(partition.buffered_store, &keys::parent_row(IdHash::of(namespace, id)))
 }
 
-fn are_children_finished(parent: &Parent) -> bool {
+fn are_children_finished(parent: &ParentRow) -> bool {
     parent.counts.closed && (parent.counts.pending == 0 || injected_bugs::is_enabled(Bug::FinishesParentEarly))
 }
 
-fn count_for(parent: &mut Parent, child: ChildState) -> &mut u32 {
+fn count_for(parent: &mut ParentRow, child: ChildState) -> &mut u32 {
     match child {
         ChildState::Pending => &mut parent.counts.pending,
         ChildState::DeadLetter if parent.wait_for_dead_letters => &mut parent.counts.pending,

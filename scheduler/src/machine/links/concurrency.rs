@@ -23,16 +23,16 @@ use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
 use crate::machine::PartitionWriter;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::record::links::{self, ConcurrencyKey, ConcurrencyKeyMember, FollowUpMoves, QueuedTrigger, TriggerLinks};
-use crate::record::{Stage, corrupt};
+use crate::record::{Stage, corrupt_row_error};
 use crate::state::trigger_state::TriggerState;
 use crate::store::{StoreError, first_row};
 use crate::time::Timestamp;
 use crate::upgrade::LEVEL_0_5;
 
 use super::blocked::{block, load_blocked, unblock};
-use super::follow_up::FollowUpWork;
+use super::follow_up::FollowUpWorkDone;
 use super::{Linker, links_of};
 
 /// The row of a key, while a command changes it.
@@ -66,7 +66,7 @@ impl Linker<'_, '_, '_> {
         // A dead letter of a strict key has kept its slot, and is now requeued, or restarted (scheduled again with its
         // id).
         if let Some(holder) = key.row.holders.iter_mut().find(|holder| holder.first_generation == first_generation) {
-            holder.has_fired = true;
+            holder.is_known_to_have_fired = true;
             self.store_key(key);
             return Ok(true);
         }
@@ -82,7 +82,7 @@ impl Linker<'_, '_, '_> {
             id: id.to_owned(),
             queue_due_ms: links.queue_due_ms,
             first_generation,
-            has_fired: false,
+            is_known_to_have_fired: false,
         };
         let precedes_queue =
             key.row.queue_head.as_ref().is_none_or(|head| member.queue_position() < head.queue_position());
@@ -111,7 +111,7 @@ impl Linker<'_, '_, '_> {
         let (Some(old_concurrency), Some(concurrency)) = (&old_links.concurrency, &links.concurrency) else {
             return Ok(());
         };
-        if old_concurrency.key != concurrency.key || links.waits_for_triggers() {
+        if old_concurrency.key != concurrency.key || links.waits_for_dependencies_or_children() {
             return Ok(());
         }
         let first_generation = old_links.first_generation;
@@ -126,7 +126,7 @@ impl Linker<'_, '_, '_> {
             id: command.id.clone(),
             queue_due_ms: links.queue_due_ms,
             first_generation,
-            has_fired: true,
+            is_known_to_have_fired: true,
         });
         revoke_slots(self.partition, &mut key, concurrency.limit as usize, Position::MIN)?;
         self.store_key(key);
@@ -140,7 +140,8 @@ impl Linker<'_, '_, '_> {
         links: &TriggerLinks,
         stage: Stage,
     ) -> Result<(), StoreError> {
-        let Some(concurrency) = links.concurrency.as_ref().filter(|_| !links.waits_for_triggers()) else {
+        let Some(concurrency) = links.concurrency.as_ref().filter(|_| !links.waits_for_dependencies_or_children())
+        else {
             return Ok(());
         };
         let mut key = load_key(self.partition, namespace, &concurrency.key)?;
@@ -158,14 +159,14 @@ impl Linker<'_, '_, '_> {
         &mut self,
         namespace: &str,
         name: &str,
-        work: &mut FollowUpWork,
+        work_done: &mut FollowUpWorkDone,
     ) -> Result<(), StoreError> {
         let mut key = load_key(self.partition, namespace, name)?;
         let queued_before = key.row.queue_length;
         while let Some(next) = key.row.queue_head.clone().filter(|_| key.has_free_slot()) {
             let blocked = load_blocked(self.partition, namespace, &next.id, next.first_generation)?
-                .ok_or_else(|| corrupt("key"))?;
-            work.count_move(blocked.row_bytes());
+                .ok_or_else(|| corrupt_row_error("key"))?;
+            work_done.count_move(blocked.row_bytes());
             dequeue(self.partition, &mut key, next.queue_position())?;
             key.add_holder(next);
             unblock(self.partition, namespace, blocked)?;
@@ -179,9 +180,9 @@ impl Linker<'_, '_, '_> {
     /// Writes a key, or deletes it if it is unused. Queues a follow-up if a waiting trigger can get a slot.
     fn store_key(&mut self, key: LoadedConcurrencyKey) {
         if key.row.holders.is_empty() && key.row.queue_head.is_none() {
-            return self.partition.overlay.delete(&keys::concurrency_key(key.hash));
+            return self.partition.buffered_store.delete(&keys::concurrency_key(key.hash));
         }
-        self.partition.overlay.put(&keys::concurrency_key(key.hash), links::encode(&key.row));
+        self.partition.buffered_store.put(&keys::concurrency_key(key.hash), links::encode(&key.row));
         if key.row.queue_head.is_some() && key.has_free_slot() {
             self.follow_ups.push(&key.row.namespace, FollowUpMoves::FillConcurrencySlots(key.row.name));
         }
@@ -191,7 +192,7 @@ impl Linker<'_, '_, '_> {
 /// Returns the links of a trigger if it is a dead letter with a strict key. A restart of its id inherits its slot.
 pub(in crate::machine) fn strict_dead_letter_links(
     partition: &PartitionWriter<'_, '_>,
-    lookup: &IdLookup,
+    lookup: &IdRecordWithState,
 ) -> Result<Option<Box<TriggerLinks>>, StoreError> {
     if lookup.record.stage != Stage::Dead || partition.feature_level < LEVEL_0_5 {
         return Ok(None);
@@ -212,16 +213,18 @@ fn revoke_slots(
         if key.row.holders.len() <= holders_max || holder.queue_position() <= after {
             break;
         }
-        if holder.has_fired {
+        if holder.is_known_to_have_fired {
             continue;
         }
-        let lookup = partition.look_up_id(IdHash::of(&key.row.namespace, &holder.id))?.ok_or_else(|| corrupt("key"))?;
+        let lookup = partition
+            .look_up_id(IdHash::of(&key.row.namespace, &holder.id))?
+            .ok_or_else(|| corrupt_row_error("key"))?;
         if matches!(lookup.state, TriggerState::Scheduled) {
             block(partition, &key.row.namespace, lookup)?;
             let member = key.row.holders.remove(index);
             enqueue(partition, key, member);
         } else {
-            key.row.holders[index].has_fired = true;
+            key.row.holders[index].is_known_to_have_fired = true;
         }
     }
     Ok(())
@@ -229,7 +232,7 @@ fn revoke_slots(
 
 fn enqueue(partition: &mut PartitionWriter<'_, '_>, key: &mut LoadedConcurrencyKey, member: ConcurrencyKeyMember) {
     let row = QueuedTrigger { namespace: key.row.namespace.clone(), member };
-    partition.overlay.put(&keys::concurrency_queue(key.hash, row.member.queue_position()), links::encode(&row));
+    partition.buffered_store.put(&keys::concurrency_queue(key.hash, row.member.queue_position()), links::encode(&row));
     key.row.queue_length += 1;
     if key.row.queue_head.as_ref().is_none_or(|head| row.member.queue_position() < head.queue_position()) {
         key.row.queue_head = Some(row.member);
@@ -241,16 +244,16 @@ fn dequeue(
     key: &mut LoadedConcurrencyKey,
     queue_position: Position,
 ) -> Result<(), StoreError> {
-    partition.overlay.delete(&keys::concurrency_queue(key.hash, queue_position));
-    key.row.queue_length = key.row.queue_length.checked_sub(1).ok_or_else(|| corrupt("key"))?;
+    partition.buffered_store.delete(&keys::concurrency_queue(key.hash, queue_position));
+    key.row.queue_length = key.row.queue_length.checked_sub(1).ok_or_else(|| corrupt_row_error("key"))?;
     if key.row.queue_head.take_if(|head| head.queue_position() == queue_position).is_none() || key.row.queue_length == 0
     {
         return Ok(());
     }
     let from = keys::concurrency_queue(key.hash, queue_position.next());
-    let end = keys::concurrency_queue(key.hash, Position::end_of(Timestamp::MAX));
-    let next = first_row(partition.overlay, &from, &end, |_, value| links::decode::<QueuedTrigger>(value))?;
-    key.row.queue_head = Some(next.ok_or_else(|| corrupt("key"))?.member);
+    let end = keys::concurrency_queue(key.hash, Position::last_possible_at(Timestamp::MAX));
+    let next = first_row(partition.buffered_store, &from, &end, |_, value| links::decode::<QueuedTrigger>(value))?;
+    key.row.queue_head = Some(next.ok_or_else(|| corrupt_row_error("key"))?.member);
     Ok(())
 }
 
@@ -264,6 +267,6 @@ fn load_key(
         || ConcurrencyKey { namespace: namespace.to_owned(), name: name.to_owned(), ..ConcurrencyKey::default() };
     Ok(LoadedConcurrencyKey {
         hash,
-        row: links::get(partition.overlay, &keys::concurrency_key(hash))?.unwrap_or_else(unused),
+        row: links::get(partition.buffered_store, &keys::concurrency_key(hash))?.unwrap_or_else(unused),
     })
 }

@@ -10,18 +10,18 @@ use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::LaneId;
 use crate::machine::triggers::cancel::cancellation_receipt;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, invalid};
-use crate::record::links::{Dependency, DependencyEnding, Dependent, Parent, TriggerLinks};
-use crate::record::{History, corrupt, encode_trigger};
-use crate::reply::{LinkProblem, Outcome};
+use crate::record::links::{Dependency, DependencyEnding, Dependent, ParentRow, TriggerLinks};
+use crate::record::{EndedTriggerDetails, corrupt_row_error, encode_trigger};
+use crate::reply::{LinkProblem, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::store::StoreError;
 
 use super::add_to_linked_count;
 use super::blocked::{BlockedTrigger, load_blocked};
 use super::children::link_refusal;
-use super::follow_up::FollowUpWork;
+use super::follow_up::FollowUpWorkDone;
 
 /// Maximum size of a dependent's payload and outputs together. It keeps a delivery as small as one without outputs.
 const CONTENT_BYTES_MAX: usize = 64 << 10;
@@ -33,18 +33,18 @@ impl ApplyContext<'_, '_> {
         &mut self,
         namespace: &str,
         ending: &DependencyEnding,
-        work: &mut FollowUpWork,
+        work_done: &mut FollowUpWorkDone,
     ) -> Result<(), StoreError> {
         let result = &ending.dependency;
-        let outcome = result.outcome().ok_or_else(|| corrupt("follow-up"))?;
+        let outcome = result.outcome().ok_or_else(|| corrupt_row_error("follow-up"))?;
         for dependent in &ending.dependents {
             let waiting = waiting_dependent(self.partition, namespace, &result.id, dependent)?;
             // An entry may do only a limited amount of follow-up work.
-            work.count_move(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
+            work_done.count_move(waiting.as_ref().map_or(0, |(blocked, _)| blocked.row_bytes() + result.output.len()));
             let Some((mut blocked, index)) = waiting else { continue };
-            if outcome == Outcome::Completed || blocked.links.ignore_failed_dependencies {
+            if outcome == TriggerStatus::Completed || blocked.links.ignore_failed_dependencies {
                 store_result(&mut blocked, index, result);
-                self.linker().unblock_or_store(namespace, blocked)?;
+                self.linker().store_and_unblock_if_ready(namespace, blocked)?;
             } else if !ending.may_be_requeued {
                 self.cancel_dependent(namespace, blocked, &result.id, outcome)?;
             }
@@ -57,15 +57,18 @@ impl ApplyContext<'_, '_> {
         namespace: &str,
         blocked: BlockedTrigger,
         dependency_id: &str,
-        dependency_outcome: Outcome,
+        dependency_outcome: TriggerStatus,
     ) -> Result<(), StoreError> {
         let BlockedTrigger { hash, id, record, links, .. } = blocked;
         let cause = match dependency_outcome {
-            Outcome::Aborted => "aborted",
-            Outcome::DeadLettered => "dropped",
+            TriggerStatus::Aborted => "aborted",
+            TriggerStatus::DeadLettered => "dropped",
             _ => "cancelled",
         };
-        let history = History { error: format!("the dependency {dependency_id} was {cause}"), ..History::default() };
+        let history = EndedTriggerDetails {
+            error: format!("the dependency {dependency_id} was {cause}"),
+            ..EndedTriggerDetails::default()
+        };
         let lane = LaneId::new(record.lane.topic(), links.first_attempt_class()?);
         let receipt = cancellation_receipt(self.partition, &record);
         self.end_individually(hash, &id, record, lane, &receipt, history)?;
@@ -80,7 +83,7 @@ pub(super) fn add_dependency(
     namespace: &str,
     id: &str,
     links: &TriggerLinks,
-    parent: Option<&Parent>,
+    parent: Option<&ParentRow>,
     dependency_id: String,
 ) -> Result<Dependency, CommandError> {
     let Some(lookup) = partition.look_up_id(IdHash::of(namespace, &dependency_id))? else {
@@ -88,18 +91,18 @@ pub(super) fn add_dependency(
     };
     let (outcome, output) = match lookup.state {
         // `Completed` is a success in a run, which stores no output. Other ended triggers have a history row.
-        TriggerState::Completed(_) => (Outcome::Completed, Bytes::new()),
+        TriggerState::CompletedInRun(_) => (TriggerStatus::Completed, Bytes::new()),
         TriggerState::EndedIndividually => (
             partition.current_receipt(&lookup)?.outcome,
-            trigger_state::read_history(partition.overlay, &lookup.record)?.output,
+            trigger_state::read_history(partition.buffered_store, &lookup.record)?.output,
         ),
-        TriggerState::Dead if links.ignore_failed_dependencies => (Outcome::DeadLettered, Bytes::new()),
+        TriggerState::Dead if links.ignore_failed_dependencies => (TriggerStatus::DeadLettered, Bytes::new()),
         _ => {
             add_dependent(partition, namespace, &lookup, links.as_dependent(id), parent)?;
             return Ok(Dependency::awaited(dependency_id));
         }
     };
-    if outcome != Outcome::Completed && !links.ignore_failed_dependencies {
+    if outcome != TriggerStatus::Completed && !links.ignore_failed_dependencies {
         return Err(link_refusal(&dependency_id, LinkProblem::FailedDependency));
     }
     Ok(Dependency::ended(dependency_id, outcome, output))
@@ -108,9 +111,9 @@ pub(super) fn add_dependency(
 fn add_dependent(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
-    lookup: &IdLookup,
+    lookup: &IdRecordWithState,
     dependent: Dependent,
-    parent: Option<&Parent>,
+    parent: Option<&ParentRow>,
 ) -> Result<(), CommandError> {
     let (id, mut trigger) = partition.read_trigger(&lookup.record)?;
     if trigger.links.is_none() {
@@ -139,7 +142,9 @@ fn add_dependent(
         return Err(link_refusal(&id, LinkProblem::TooManyDependents));
     }
     links.dependents.push(dependent);
-    partition.overlay.put(&keys::trigger(lookup.record.lane, lookup.record.position), encode_trigger(&id, &trigger));
+    partition
+        .buffered_store
+        .put(&keys::trigger(lookup.record.lane, lookup.record.position), encode_trigger(&id, &trigger));
     Ok(())
 }
 

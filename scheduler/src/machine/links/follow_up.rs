@@ -14,7 +14,7 @@ use crate::keys;
 use crate::machine::ApplyContext;
 use crate::overlay::Overlay;
 use crate::record::links::{self, DependencyEnding, FollowUp, FollowUpMoves};
-use crate::record::{Meta, corrupt};
+use crate::record::{Meta, corrupt_row_error};
 use crate::store::StoreError;
 
 /// An entry begins no further follow-up after this many moves, or after it has moved rows of this size.
@@ -23,12 +23,12 @@ const BYTES_MAX: usize = 4 << 20;
 
 /// The work that the follow-ups of an entry have done.
 #[derive(Clone, Copy, Default)]
-pub(super) struct FollowUpWork {
+pub(super) struct FollowUpWorkDone {
     moves: usize,
     bytes: usize,
 }
 
-impl FollowUpWork {
+impl FollowUpWorkDone {
     /// Counts one move of a row with this size.
     pub fn count_move(&mut self, bytes: usize) {
         self.moves += 1;
@@ -47,7 +47,7 @@ pub(in crate::machine) struct FollowUpQueue {
     /// The number of follow-ups at the front whose results were already passed to dependents, between the commands.
     early_count: usize,
     /// The work of passing them.
-    early_work: FollowUpWork,
+    early_work: FollowUpWorkDone,
 }
 
 pub(in crate::machine) struct QueueSavepoint {
@@ -92,16 +92,16 @@ impl FollowUpQueue {
     /// Takes the next follow-up. Those that earlier entries have stored come first.
     fn pop(&mut self, overlay: &mut Overlay<'_>, meta: &mut Meta) -> Result<Option<FollowUp>, StoreError> {
         // `meta` has the range of the stored follow-ups' sequence numbers, which is `0..0` if there are none.
-        if meta.follow_ups_end == 0 {
+        if meta.stored_follow_ups_end == 0 {
             return Ok(self.pending.pop_front());
         }
-        let key = keys::follow_up(meta.follow_ups_start);
-        let stored = links::get(overlay, &key)?.ok_or_else(|| corrupt("follow-up"))?;
+        let key = keys::follow_up(meta.stored_follow_ups_start);
+        let stored = links::get(overlay, &key)?.ok_or_else(|| corrupt_row_error("follow-up"))?;
         overlay.delete(&key);
-        meta.follow_ups_start += 1;
-        if meta.follow_ups_start >= meta.follow_ups_end {
-            meta.follow_ups_start = 0;
-            meta.follow_ups_end = 0;
+        meta.stored_follow_ups_start += 1;
+        if meta.stored_follow_ups_start >= meta.stored_follow_ups_end {
+            meta.stored_follow_ups_start = 0;
+            meta.stored_follow_ups_end = 0;
         }
         Ok(Some(stored))
     }
@@ -112,7 +112,7 @@ impl ApplyContext<'_, '_> {
     ///
     /// The next command then sees the dependents as it would in a later entry. The follow-ups stay queued, because a
     /// rejection of that command undoes the moves.
-    pub(in crate::machine) fn pass_results_early(&mut self) -> Result<(), StoreError> {
+    pub(in crate::machine) fn update_dependents_early(&mut self) -> Result<(), StoreError> {
         let mut work = self.follow_ups.early_work;
         while let Some(next) =
             self.follow_ups.pending.get(self.follow_ups.early_count).filter(|_| work.is_within_budget()).cloned()
@@ -132,29 +132,29 @@ impl ApplyContext<'_, '_> {
     /// Runs as many follow-ups as the entry's budget allows, and stores the rest.
     pub(in crate::machine) fn run_follow_ups(&mut self, meta: &mut Meta) -> Result<(), StoreError> {
         self.follow_ups.drop_early_results();
-        let mut work = FollowUpWork::default();
+        let mut work = FollowUpWorkDone::default();
         while work.is_within_budget() {
-            let Some(FollowUp { namespace, moves }) = self.follow_ups.pop(self.partition.overlay, meta)? else {
+            let Some(FollowUp { namespace, moves }) = self.follow_ups.pop(self.partition.buffered_store, meta)? else {
                 return Ok(());
             };
             let moves_before = work.moves;
-            match moves.ok_or_else(|| corrupt("follow-up"))? {
+            match moves.ok_or_else(|| corrupt_row_error("follow-up"))? {
                 FollowUpMoves::PassResultToDependents(ending) => {
                     self.pass_result_to_dependents(&namespace, &ending, &mut work)?
                 }
-                FollowUpMoves::FinalizeChildCounts(id) => {
-                    self.linker().finalize_child_counts(&namespace, &id, &mut work)?
+                FollowUpMoves::FinalizeChildCounts(parent_id) => {
+                    self.linker().finalize_child_counts(&namespace, &parent_id, &mut work)?
                 }
-                FollowUpMoves::FillConcurrencySlots(name) => {
-                    self.linker().fill_concurrency_slots(&namespace, &name, &mut work)?
+                FollowUpMoves::FillConcurrencySlots(concurrency_key) => {
+                    self.linker().fill_concurrency_slots(&namespace, &concurrency_key, &mut work)?
                 }
             }
             // A follow-up that finds nothing to move has still read rows.
             work.moves = work.moves.max(moves_before + 1);
         }
         for follow_up in self.follow_ups.pending.drain(..) {
-            self.partition.overlay.put(&keys::follow_up(meta.follow_ups_end), links::encode(&follow_up));
-            meta.follow_ups_end += 1;
+            self.partition.buffered_store.put(&keys::follow_up(meta.stored_follow_ups_end), links::encode(&follow_up));
+            meta.stored_follow_ups_end += 1;
         }
         Ok(())
     }

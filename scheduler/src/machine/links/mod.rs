@@ -37,8 +37,8 @@ use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};
 use crate::read::sparse;
 use crate::record::links::{Dependency, DependencyEnding, TriggerLinks};
-use crate::record::{History, IdRecord, Stage, Trigger, corrupt, decode_links};
-use crate::reply::Outcome;
+use crate::record::{EndedTriggerDetails, IdRecord, Stage, Trigger, corrupt_row_error, decode_links};
+use crate::reply::TriggerStatus;
 use crate::state::trigger_state;
 use crate::store::StoreError;
 use crate::time::Timestamp;
@@ -83,10 +83,10 @@ impl Linker<'_, '_, '_> {
         payload: &[u8],
     ) -> Result<Box<TriggerLinks>, CommandError> {
         let mut links = Box::new(TriggerLinks {
-            first_generation: self.partition.generation().number(),
+            first_generation: self.partition.command_generation().number(),
             ignore_failed_dependencies: requested_links.ignore_failed_dependencies,
             parent: requested_links.parent,
-            children: requested_links.children,
+            parent_options: requested_links.children,
             ..TriggerLinks::default()
         });
         if requested_links.concurrency.is_some() {
@@ -94,7 +94,7 @@ impl Linker<'_, '_, '_> {
             links.queue_due_ms = QUEUE_DUE_UNSET;
             links.limit_set_by_generation = links.first_generation;
         }
-        let parent = self.add_child(namespace, &links)?;
+        let parent = self.count_in_parent_if_any(namespace, &links)?;
         for dependency in requested_links.depends_on {
             let dependency = add_dependency(self.partition, namespace, id, &links, parent.as_ref(), dependency)?;
             links.dependencies.push(dependency);
@@ -106,7 +106,7 @@ impl Linker<'_, '_, '_> {
 
     /// Returns the links for the replacement of an unfired trigger. The command must name the same links as the old
     /// trigger. The caller removes the old row afterwards.
-    pub(super) fn link_replacement(
+    pub(super) fn links_for_replacement(
         &mut self,
         record: &IdRecord,
         command: &mut Schedule,
@@ -130,7 +130,7 @@ impl Linker<'_, '_, '_> {
         }
         if requested_links.concurrency.is_some() {
             links.concurrency = requested_links.concurrency;
-            links.limit_set_by_generation = self.partition.generation().number();
+            links.limit_set_by_generation = self.partition.command_generation().number();
         }
         dependencies::omit_oversized_outputs(payload, &mut links.dependencies);
         Ok(Some(links))
@@ -160,7 +160,7 @@ impl Linker<'_, '_, '_> {
             links.queue_due_ms = links.queue_due_ms.min(record.position.due.as_millis());
         }
         let namespace = namespace_of(self.partition, record.lane)?;
-        if links.waits_for_triggers() || !self.try_take_concurrency_slot(&namespace, id, links)? {
+        if links.waits_for_dependencies_or_children() || !self.try_take_concurrency_slot(&namespace, id, links)? {
             record.stage = Stage::Blocked;
             record.lane = LaneId::new(record.lane.topic(), Class::Blocked);
         }
@@ -197,7 +197,7 @@ impl Linker<'_, '_, '_> {
             self.leave_concurrency_key(namespace, links, new_stage)?;
         }
         self.recount_child(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
-        let result = Dependency::ended(id.to_owned(), Outcome::DeadLettered, Bytes::new());
+        let result = Dependency::ended(id.to_owned(), TriggerStatus::DeadLettered, Bytes::new());
         self.follow_ups.push_dependency_ending(
             namespace,
             DependencyEnding { dependency: result, may_be_requeued: true, dependents: links.dependents.clone() },
@@ -206,7 +206,11 @@ impl Linker<'_, '_, '_> {
     }
 
     /// Updates the links of a dead letter whose next generation is about to be inserted.
-    pub(super) fn record_requeue(&mut self, lane: LaneId, links: &mut TriggerLinks) -> Result<(), StoreError> {
+    pub(super) fn update_links_for_requeue(
+        &mut self,
+        lane: LaneId,
+        links: &mut TriggerLinks,
+    ) -> Result<(), StoreError> {
         // Inserting the next generation counts the trigger again.
         add_to_linked_count(self.partition, lane.topic(), -1);
         // From feature level 5 on, every requeued trigger keeps its queue position.
@@ -223,15 +227,15 @@ impl Linker<'_, '_, '_> {
         &mut self,
         id: &str,
         record: &IdRecord,
-        outcome: Outcome,
-        history: &mut History,
+        outcome: TriggerStatus,
+        history: &mut EndedTriggerDetails,
     ) -> Result<(), StoreError> {
         let Some(links) = links_of(self.partition, record)? else { return Ok(()) };
         add_to_linked_count(self.partition, record.lane.topic(), -1);
         if self.partition.feature_level >= LEVEL_0_5 {
             history.parent.clone_from(&links.parent);
             // Only a parent needs this, to tell its children from those of an earlier parent with the same id.
-            history.first_generation = links.children.as_ref().map_or(0, |_| links.first_generation);
+            history.first_generation = links.parent_options.as_ref().map_or(0, |_| links.first_generation);
         }
         let result = Dependency::ended(id.to_owned(), outcome, history.output.clone());
         self.detach(&namespace_of(self.partition, record.lane)?, *links, record.stage, result)
@@ -241,7 +245,7 @@ impl Linker<'_, '_, '_> {
     /// is the stage `Live`.
     pub(super) fn record_end_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, lane.topic(), -1);
-        let result = Dependency::ended(id.to_owned(), Outcome::Completed, Bytes::new());
+        let result = Dependency::ended(id.to_owned(), TriggerStatus::Completed, Bytes::new());
         self.detach(&namespace_of(self.partition, lane)?, links, Stage::Live, result)
     }
 
@@ -255,13 +259,13 @@ impl Linker<'_, '_, '_> {
     ) -> Result<(), StoreError> {
         let savepoint = self.follow_ups.savepoint();
         self.leave_concurrency_key(namespace, &links, stage)?;
-        if injected_bugs::is_enabled(Bug::ForgetsSuccessor) && result.outcome() == Some(Outcome::Cancelled) {
+        if injected_bugs::is_enabled(Bug::ForgetsSuccessor) && result.outcome() == Some(TriggerStatus::Cancelled) {
             self.follow_ups.rollback(savepoint);
         }
         stop_counting_children(self.partition, namespace, &result.id, &links);
         let (from, to) = match result.outcome() {
-            Some(Outcome::Completed) => (ChildState::Pending, ChildState::Completed),
-            Some(Outcome::DeadLettered) => (ChildState::DeadLetter, ChildState::DroppedDeadLetter),
+            Some(TriggerStatus::Completed) => (ChildState::Pending, ChildState::Completed),
+            Some(TriggerStatus::DeadLettered) => (ChildState::DeadLetter, ChildState::DroppedDeadLetter),
             _ => (ChildState::Pending, ChildState::Cancelled),
         };
         self.recount_child(namespace, &links, from, to)?;
@@ -310,7 +314,7 @@ pub(super) fn links_at(
 ) -> Result<BTreeMap<Position, Box<TriggerLinks>>, StoreError> {
     let mut links_by_position = BTreeMap::new();
     if partition.cache.may_have_links(lane.topic()) {
-        sparse::visit_triggers(partition.overlay, lane, positions, |_, key, value| {
+        sparse::visit_triggers_at_positions(partition.buffered_store, lane, positions, |_, key, value| {
             links_by_position.extend(keys::position_of(key).zip(decode_links(value)?));
             Ok(())
         })?;
@@ -326,7 +330,7 @@ pub(super) fn lane_when_unblocked(
     if record.stage != Stage::Blocked {
         return Ok(record.lane);
     }
-    let links = links_of(partition, record)?.ok_or_else(|| corrupt("trigger"))?;
+    let links = links_of(partition, record)?.ok_or_else(|| corrupt_row_error("trigger"))?;
     Ok(LaneId::new(record.lane.topic(), links.first_attempt_class()?))
 }
 
@@ -336,11 +340,11 @@ fn links_of(partition: &PartitionWriter<'_, '_>, record: &IdRecord) -> Result<Op
     if !partition.cache.may_have_links(record.lane.topic()) {
         return Ok(None);
     }
-    decode_links(&trigger_state::read_encoded_row(partition.overlay, record.lane, record.position)?)
+    decode_links(&trigger_state::read_encoded_row(partition.buffered_store, record.lane, record.position)?)
 }
 
 fn add_to_linked_count(partition: &mut PartitionWriter<'_, '_>, topic: TopicId, delta: i64) {
-    partition.overlay.add_to_counter(&keys::linked_counter(topic), delta);
+    partition.buffered_store.add_to_counter(&keys::linked_counter(topic), delta);
     partition.cache.mark_may_have_links(topic);
 }
 
@@ -360,7 +364,7 @@ fn first_differing_field(stored: &TriggerLinks, request: &Links) -> Option<&'sta
         ("depends_on", stored.dependencies.iter().map(|dependency| &dependency.id).eq(&request.depends_on)),
         ("ignore_failed_dependencies", stored.ignore_failed_dependencies == request.ignore_failed_dependencies),
         ("parent", stored.parent == request.parent),
-        ("children", stored.children == request.children),
+        ("children", stored.parent_options == request.children),
         ("concurrency.key", old_key.map(|old_key| &old_key.key) == new_key.map(|new_key| &new_key.key)),
         ("concurrency.strict", old_key.map(|old_key| old_key.strict) == new_key.map(|new_key| new_key.strict)),
     ];

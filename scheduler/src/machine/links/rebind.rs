@@ -31,14 +31,14 @@ impl Linker<'_, '_, '_> {
         // A parent that does not count this trigger is a new one with the old parent's id.
         if parent.as_ref().is_some_and(|parent| !parent.has_child(links)) {
             reject_cycle(self.partition, namespace, "parent", &links.parent, id)?;
-            self.add_child(namespace, links)?;
+            self.count_in_parent_if_any(namespace, links)?;
         }
         let old_registration = links.as_dependent(id);
-        links.relinked_generation = self.partition.generation().number();
+        links.relinked_generation = self.partition.command_generation().number();
         for mut dependency in std::mem::take(&mut links.dependencies) {
             let dependency_links = links_if_unfinished(self.partition, namespace, &dependency.id)?;
             let is_unchanged = dependency.is_awaited() && dependency_links.dependents.contains(&old_registration);
-            if !is_unchanged && dependency_links.waits_for_triggers() {
+            if !is_unchanged && dependency_links.waits_for_dependencies_or_children() {
                 reject_cycle(self.partition, namespace, "depends_on", id, &dependency.id)?;
             }
             if dependency.is_awaited() || self.partition.look_up_id(IdHash::of(namespace, &dependency.id))?.is_some() {

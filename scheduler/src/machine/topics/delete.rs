@@ -7,7 +7,7 @@ use crate::command::{DeleteTopic, SetPause, TopicSettings};
 use crate::keys;
 use crate::machine::{CommandError, PartitionWriter, check};
 use crate::read;
-use crate::record::{Topic, default_topic_settings, encode_deleted_version};
+use crate::record::{Topic, default_topic_settings, encode_highest_deleted_topic_version};
 use crate::reply::{Refusal, Reply};
 
 use super::settings::store_topic_and_update_marks;
@@ -21,12 +21,14 @@ pub(crate) fn delete_topic(
     check::namespace(namespace)?;
     check::topic_name(name)?;
     // New topics start above this version, so that a partition that still has the deleted row accepts their settings.
-    if version > read::highest_deleted_topic_version(partition.overlay)? {
-        partition.overlay.put(&keys::highest_deleted_topic_version(), encode_deleted_version(version));
+    if version > read::highest_deleted_topic_version(partition.buffered_store)? {
+        partition
+            .buffered_store
+            .put(&keys::highest_deleted_topic_version(), encode_highest_deleted_topic_version(version));
     }
     let Some(mut topic) = partition.topics.find(namespace, name).cloned() else { return Ok(Reply::Done) };
-    if topic.version > 0 && version <= topic.version {
-        return Err(Refusal::StaleTopicVersion { given: version, found: topic.version }.into());
+    if topic.settings_version > 0 && version <= topic.settings_version {
+        return Err(Refusal::StaleTopicVersion { given: version, found: topic.settings_version }.into());
     }
     let mut settings = TopicSettings { pause_stamp, ..default_topic_settings() };
     // A stored pause that is newer than the deletion stays in force.
@@ -35,9 +37,15 @@ pub(crate) fn delete_topic(
     topic.former_lease_durations.record_change(topic.settings.lease_ms, settings.lease_ms, partition.now);
     let id = topic.id;
     // A topic that is paused or has unfinished triggers only has its settings reset.
-    let deleted = !settings.paused && read::unfinished_count(partition.overlay, id)? == 0;
-    // `idle` means that a sweep has found the topic empty, so that its number may be reused.
-    partition.topics.replace(Topic { settings, version, deleted, idle: false, ..topic });
+    let deleted = !settings.paused && read::unfinished_count(partition.buffered_store, id)? == 0;
+    // `empty_at_last_sweep` means that a sweep has found the topic empty, so that its number may be reused.
+    partition.topics.replace(Topic {
+        settings,
+        settings_version: version,
+        deleted,
+        empty_at_last_sweep: false,
+        ..topic
+    });
     store_topic_and_update_marks(partition, id, partition.current_position());
     Ok(Reply::Done)
 }

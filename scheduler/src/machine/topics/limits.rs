@@ -22,17 +22,17 @@ pub const TOPICS_RESERVED_PER_NAMESPACE: u32 = 32;
 pub const NAMESPACES_MAX: u32 = 4_096;
 
 /// Maximum number of topics below feature level 4. From that level on, it is the relaxed limit for one namespace.
-pub(crate) const TOPICS_MAX: u32 = 4_096;
+pub(crate) const LEGACY_OR_RELAXED_TOPICS_MAX: u32 = 4_096;
 
 /// Returns how many topic numbers exist. From feature level 4 on, they cover all reserves, built-in topics, and deleted
 /// topics that still retain triggers.
 pub(crate) fn topic_numbers_max(level: u32) -> u32 {
-    if level >= LEVEL_0_4 { 1 << 19 } else { TOPICS_MAX }
+    if level >= LEVEL_0_4 { 1 << 19 } else { LEGACY_OR_RELAXED_TOPICS_MAX }
 }
 
 /// The limits that apply to the creation of a topic.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TopicLimits {
+pub(crate) enum TopicCreationLimits {
     /// For the triggers of callers.
     Normal,
     /// For the triggers of businesses, and for settings. A purchase must not fail because callers have used up their
@@ -41,13 +41,13 @@ pub(crate) enum TopicLimits {
 }
 
 /// Rejects a new topic that a caller's trigger could not create at feature level 4.
-pub fn check_new_topic(topics: &Topics, namespace: &str, name: &str) -> Result<(), Refusal> {
-    check(topics, namespace, name, TopicLimits::Normal)
+pub fn check_limits_for_new_topic(topics: &Topics, namespace: &str, name: &str) -> Result<(), Refusal> {
+    check(topics, namespace, name, TopicCreationLimits::Normal)
 }
 
 /// Rejects a new topic that would exceed a limit of feature level 4.
-pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicLimits) -> Result<(), Refusal> {
-    let is_relaxed = limits == TopicLimits::Relaxed;
+pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicCreationLimits) -> Result<(), Refusal> {
+    let is_relaxed = limits == TopicCreationLimits::Relaxed;
     // Live topics are those that are not deleted. Built-in topics are those that the server needs itself.
     let namespace_topics = topics.live_count_in_namespace(namespace) as u32;
     let is_built_in = is_built_in_topic(name);
@@ -55,14 +55,14 @@ pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicL
     if namespace_topics == 0 && topics.live_namespace_count() as u32 >= namespaces_max {
         return Err(Refusal::TooManyNamespaces { max: namespaces_max });
     }
-    let namespace_topics_max = if is_relaxed { TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
+    let namespace_topics_max = if is_relaxed { LEGACY_OR_RELAXED_TOPICS_MAX } else { TOPICS_PER_NAMESPACE_MAX };
     if !is_built_in && namespace_topics >= namespace_topics_max {
         return Err(Refusal::TooManyTopics { max: namespace_topics_max });
     }
     if !is_built_in
         && !is_relaxed
         && namespace_topics >= TOPICS_RESERVED_PER_NAMESPACE
-        && topics.live_count() as u32 >= TOPICS_SHARED_MAX
+        && topics.non_deleted_count() as u32 >= TOPICS_SHARED_MAX
     {
         return Err(Refusal::TooManyTopics { max: TOPICS_SHARED_MAX });
     }

@@ -8,13 +8,13 @@ use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
 use crate::machine::{CommandError, PartitionWriter, TOPICS_PER_NAMESPACE_MAX, topic_numbers_max};
 use crate::read;
-use crate::record::{LaneMarks, Topic, encode_topic_number};
+use crate::record::{LaneMarks, Topic, encode_topic_id};
 use crate::reply::{Effect, Refusal};
 use crate::store::StoreError;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
 
 use super::limits as topic_limits;
-use super::limits::{TOPICS_MAX, TopicLimits};
+use super::limits::{LEGACY_OR_RELAXED_TOPICS_MAX, TopicCreationLimits};
 use super::settings::store_topic_and_update_marks;
 
 /// Maximum number of idle topics checked for one new topic. Some may be in use again.
@@ -25,7 +25,7 @@ pub(crate) fn find_or_create_topic(
     partition: &mut PartitionWriter<'_, '_>,
     namespace: &str,
     name: &str,
-    limits: TopicLimits,
+    limits: TopicCreationLimits,
 ) -> Result<TopicId, CommandError> {
     let stored_topic = partition.topics.find(namespace, name);
     if let Some(topic) = stored_topic.filter(|topic| !topic.deleted) {
@@ -34,7 +34,7 @@ pub(crate) fn find_or_create_topic(
     let id = if partition.feature_level >= LEVEL_0_4 {
         topic_limits::check(partition.topics, namespace, name, limits)?;
         if let Some(deleted) = stored_topic {
-            let topic = Topic { deleted: false, idle: false, ..deleted.clone() };
+            let topic = Topic { deleted: false, empty_at_last_sweep: false, ..deleted.clone() };
             return Ok(rewrite_topic(partition, topic));
         }
         find_free_number(partition)?
@@ -44,7 +44,8 @@ pub(crate) fn find_or_create_topic(
     // `len` includes deleted topics, so it is also the next unused number.
     let next_unused = partition.topics.len() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
-    let namespace_paused = has_level_2_rules && read::paused_namespace(partition.overlay, namespace, name)?.is_some();
+    let namespace_paused =
+        has_level_2_rules && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
     let mut settings = crate::record::default_topic_settings();
     if has_level_2_rules && name == crate::record::SERIES_TOPIC {
         // Every occurrence of a series has a timer, and ended timers are never read.
@@ -55,8 +56,8 @@ pub(crate) fn find_or_create_topic(
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         settings,
-        version: 0,
-        idle: false,
+        settings_version: 0,
+        empty_at_last_sweep: false,
         deleted: false,
         namespace_paused,
         share: None,
@@ -66,13 +67,13 @@ pub(crate) fn find_or_create_topic(
     if id.0 < next_unused {
         reuse_number(partition, topic);
     } else {
-        partition.overlay.put(&keys::topic(id), topic.encode());
-        partition.overlay.put(&keys::topic_name(namespace, name), encode_topic_number(id));
+        partition.buffered_store.put(&keys::topic(id), topic.encode());
+        partition.buffered_store.put(&keys::topic_number_by_name(namespace, name), encode_topic_id(id));
         partition.topics.create(topic);
     }
     if namespace_paused {
         // Pause just before this command, so that the trigger that creates the topic does not fire either.
-        let generation = Generation::from_number(partition.generation().number() - 1);
+        let generation = Generation::from_number(partition.command_generation().number() - 1);
         store_topic_and_update_marks(partition, id, Position { due: partition.now, generation });
     }
     Ok(id)
@@ -82,8 +83,9 @@ pub(crate) fn find_or_create_topic(
 fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refusal> {
     let next_unused = partition.topics.len() as u32;
     let max = topic_numbers_max(partition.feature_level);
-    let has_deleted = partition.topics.len() > partition.topics.live_count();
-    let find = || partition.topics.iter().find(|topic| topic.deleted && topic.idle).map(|topic| topic.id);
+    let has_deleted = partition.topics.len() > partition.topics.non_deleted_count();
+    let find =
+        || partition.topics.iter().find(|topic| topic.deleted && topic.empty_at_last_sweep).map(|topic| topic.id);
     let reusable = has_deleted.then(find).flatten();
     reusable.or((next_unused < max).then_some(TopicId(next_unused))).ok_or(Refusal::TooManyTopics { max })
 }
@@ -92,26 +94,27 @@ fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refu
 fn find_legacy_number(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
-    limits: TopicLimits,
+    limits: TopicCreationLimits,
 ) -> Result<TopicId, CommandError> {
     let next_unused = partition.topics.len() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
-    let is_namespace_full = partition.topics.len_in_namespace(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
-    if has_level_2_rules && is_namespace_full && limits == TopicLimits::Normal {
+    let is_namespace_full =
+        partition.topics.namespace_len_including_deleted(namespace) >= TOPICS_PER_NAMESPACE_MAX as usize;
+    if has_level_2_rules && is_namespace_full && limits == TopicCreationLimits::Normal {
         return Ok(find_empty_topic(partition, Some(namespace))?
             .ok_or(Refusal::TooManyTopics { max: TOPICS_PER_NAMESPACE_MAX })?);
     }
-    if next_unused < TOPICS_MAX {
+    if next_unused < LEGACY_OR_RELAXED_TOPICS_MAX {
         return Ok(TopicId(next_unused));
     }
     let reusable = if has_level_2_rules { find_empty_topic(partition, None)? } else { None };
-    Ok(reusable.ok_or(Refusal::TooManyTopics { max: TOPICS_MAX })?)
+    Ok(reusable.ok_or(Refusal::TooManyTopics { max: LEGACY_OR_RELAXED_TOPICS_MAX })?)
 }
 
 /// Writes a topic whose flags have changed, and returns its number.
 fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> TopicId {
     let id = topic.id;
-    partition.overlay.put(&keys::topic(id), topic.encode());
+    partition.buffered_store.put(&keys::topic(id), topic.encode());
     partition.topics.replace(topic);
     partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
     id
@@ -119,19 +122,22 @@ fn rewrite_topic(partition: &mut PartitionWriter<'_, '_>, topic: Topic) -> Topic
 
 /// Updates a topic's idle flag, if topic numbers may become scarce. Returns its cost for the sweep: the number of seeks
 /// in the store.
-pub(crate) fn update_idle_flag(partition: &mut PartitionWriter<'_, '_>, id: TopicId) -> Result<usize, StoreError> {
+pub(crate) fn update_idle_and_deleted_flags(
+    partition: &mut PartitionWriter<'_, '_>,
+    id: TopicId,
+) -> Result<usize, StoreError> {
     let Some(topic) = partition.topics.topic(id) else { return Ok(0) };
     let half = |max: u32| max as usize / 2;
-    let are_numbers_scarce = partition.topics.len() >= half(TOPICS_MAX)
-        || partition.topics.len_in_namespace(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
+    let are_numbers_scarce = partition.topics.len() >= half(LEGACY_OR_RELAXED_TOPICS_MAX)
+        || partition.topics.namespace_len_including_deleted(&topic.namespace) >= half(TOPICS_PER_NAMESPACE_MAX);
     // A topic with explicit settings is kept even if it is empty.
     if partition.feature_level < LEVEL_0_2 || !are_numbers_scarce || topic.has_explicit_settings() {
         return Ok(0);
     }
-    let idle = read::is_topic_empty(partition.overlay, id, partition.now)?;
+    let idle = read::is_topic_empty(partition.buffered_store, id, partition.now)?;
     let deleted = topic.deleted || idle && partition.feature_level >= LEVEL_0_4;
-    if (idle, deleted) != (topic.idle, topic.deleted) {
-        let topic = Topic { idle, deleted, ..topic.clone() };
+    if (idle, deleted) != (topic.empty_at_last_sweep, topic.deleted) {
+        let topic = Topic { empty_at_last_sweep: idle, deleted, ..topic.clone() };
         rewrite_topic(partition, topic);
     }
     // The check has searched the trigger rows, the history and the runs.
@@ -144,10 +150,13 @@ fn find_empty_topic(
     namespace: Option<&str>,
 ) -> Result<Option<TopicId>, StoreError> {
     let is_in_namespace = |topic: &&Topic| namespace.is_none_or(|namespace| namespace == topic.namespace);
-    let idle =
-        partition.topics.iter().filter(|topic| topic.idle && !topic.has_explicit_settings()).filter(is_in_namespace);
+    let idle = partition
+        .topics
+        .iter()
+        .filter(|topic| topic.empty_at_last_sweep && !topic.has_explicit_settings())
+        .filter(is_in_namespace);
     for topic in idle.take(IDLE_CANDIDATES_MAX) {
-        if read::is_topic_empty(partition.overlay, topic.id, partition.now)? {
+        if read::is_topic_empty(partition.buffered_store, topic.id, partition.now)? {
             return Ok(Some(topic.id));
         }
     }
@@ -159,23 +168,24 @@ fn find_empty_topic(
 fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
     let id = topic.id;
     if let Some(old) = partition.topics.topic(id) {
-        partition.overlay.delete(&keys::topic_name(&old.namespace, &old.name));
+        partition.buffered_store.delete(&keys::topic_number_by_name(&old.namespace, &old.name));
         topic.lane_marks = old.lane_marks;
     }
-    partition.overlay.put(&keys::topic(id), topic.encode());
-    partition.overlay.put(&keys::topic_name(&topic.namespace, &topic.name), encode_topic_number(id));
+    partition.buffered_store.put(&keys::topic(id), topic.encode());
+    partition.buffered_store.put(&keys::topic_number_by_name(&topic.namespace, &topic.name), encode_topic_id(id));
     partition.topics.replace(topic);
     let start = partition.current_position();
     for class in Class::ALL {
         let lane = LaneId::new(id, class);
-        partition.overlay.delete(&keys::unfinished_counter(lane));
-        partition.overlay.delete(&keys::completions_counter(lane));
+        partition.buffered_store.delete(&keys::unfinished_counter(lane));
+        partition.buffered_store.delete(&keys::completions_counter(lane));
         if class.is_first_attempt() {
-            partition
-                .overlay
-                .delete_range(&keys::first_run_key_for(lane, Position::MIN), &keys::lane_end(keys::RUN, lane));
-            // Every trigger before the mark `forgotten` counts as past its retention.
-            partition.set_lane_marks(lane, LaneMarks { floor: start, forgotten: start, released: None });
+            partition.buffered_store.delete_range(
+                &keys::first_run_key_for(lane, Position::MIN),
+                &keys::first_key_after_lane(keys::RUN, lane),
+            );
+            // Every trigger before the mark `retention_floor` counts as past its retention.
+            partition.set_lane_marks(lane, LaneMarks { floor: start, retention_floor: start, released: None });
         } else if partition.topics.lane_marks(lane).released.is_some() {
             // The namespace of the old topic is paused.
             partition.set_lane_marks(lane, LaneMarks { released: None, ..partition.topics.lane_marks(lane) });

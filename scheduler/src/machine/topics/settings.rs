@@ -13,7 +13,7 @@ use crate::record::{EVERY_NAMESPACE, LaneMarks, Namespace};
 use crate::reply::{Effect, Refusal, Reply};
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_3, LEVEL_0_4};
 
-use super::limits::TopicLimits;
+use super::limits::TopicCreationLimits;
 use super::numbers::find_or_create_topic;
 use super::share;
 
@@ -41,7 +41,8 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
         return Err(invalid("version", "counted from 1"));
     }
     // An outdated version must not create a deleted topic again.
-    let stored_version = partition.topics.find(&command.namespace, &command.topic).map_or(0, |topic| topic.version);
+    let stored_version =
+        partition.topics.find(&command.namespace, &command.topic).map_or(0, |topic| topic.settings_version);
     if command.version < stored_version {
         return Err(Refusal::StaleTopicVersion { given: command.version, found: stored_version }.into());
     }
@@ -61,7 +62,7 @@ pub(crate) fn set_topic(partition: &mut PartitionWriter<'_, '_>, command: SetTop
         // A stored pause or resume that is newer than the one in the new settings stays in force.
         SetPause::of_topic(&topic.namespace, &topic.name, &topic.settings).apply_if_newer(&mut settings);
         topic.settings = settings;
-        topic.version = command.version;
+        topic.settings_version = command.version;
     });
     store_topic_and_update_marks(partition, id, partition.current_position());
     Ok(Reply::Done)
@@ -111,7 +112,8 @@ fn find_or_create_for_settings(
     namespace: &str,
     name: &str,
 ) -> Result<TopicId, CommandError> {
-    let limits = if partition.feature_level >= LEVEL_0_4 { TopicLimits::Relaxed } else { TopicLimits::Normal };
+    let limits =
+        if partition.feature_level >= LEVEL_0_4 { TopicCreationLimits::Relaxed } else { TopicCreationLimits::Normal };
     find_or_create_topic(partition, namespace, name, limits)
 }
 
@@ -119,16 +121,17 @@ fn load_namespace(partition: &PartitionWriter<'_, '_>, name: &str) -> Result<Nam
     if name != EVERY_NAMESPACE {
         check::namespace(name)?;
     }
-    Ok(read::namespace(partition.overlay, name)?)
+    Ok(read::namespace(partition.buffered_store, name)?)
 }
 
 /// Writes a changed namespace, and pauses or resumes its topics.
 fn store_namespace(partition: &mut PartitionWriter<'_, '_>, row: Namespace) -> Result<Reply, CommandError> {
-    partition.overlay.put(&keys::namespace(&row.namespace), row.to_value());
+    partition.buffered_store.put(&keys::namespace(&row.namespace), row.to_value());
     partition.push_effect(Effect::NamespaceChanged(Box::new(row)));
     let mut changed_topics = Vec::new();
     for topic in partition.topics.iter() {
-        let paused = read::paused_namespace(partition.overlay, &topic.namespace, &topic.name)?.is_some();
+        let paused =
+            read::namespace_whose_pause_applies(partition.buffered_store, &topic.namespace, &topic.name)?.is_some();
         if paused != topic.namespace_paused {
             changed_topics.push((topic.id, paused));
         }
@@ -147,7 +150,7 @@ pub(crate) fn hold_back_lane_if_needed(
     lane: LaneId,
 ) -> Result<(), CommandError> {
     let marks = partition.topics.lane_marks(lane);
-    if lane.class().needs_level_0_4()
+    if lane.class().needs_feature_level_4()
         && marks.released.is_none()
         && partition.topic_of(lane)?.is_paused_or_rate_limited()
     {
@@ -161,9 +164,9 @@ pub(crate) fn hold_back_lane_if_needed(
 pub(crate) fn store_topic_and_update_marks(partition: &mut PartitionWriter<'_, '_>, id: TopicId, position: Position) {
     let Some(topic) = partition.topics.topic(id) else { return };
     let is_held_back = topic.is_paused_or_rate_limited();
-    partition.overlay.put(&keys::topic(id), topic.encode());
+    partition.buffered_store.put(&keys::topic(id), topic.encode());
     let has_all_lanes = partition.feature_level >= LEVEL_0_4;
-    for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.needs_level_0_4()) {
+    for class in Class::DELIVERABLE.into_iter().filter(|class| has_all_lanes || !class.needs_feature_level_4()) {
         let lane = LaneId::new(id, class);
         let marks = partition.topics.lane_marks(lane);
         let released = match marks.released {

@@ -1,6 +1,6 @@
 //! Stores this partition's share of a topic's concurrency and rate limits. [`crate::shares`] explains how shares move.
 
-use crate::command::{LimitPart, SetShare, Share, TopicSettings};
+use crate::command::{SetShare, Share, ShareOfLimit, TopicSettings};
 use crate::keys;
 use crate::lane::{Class, LaneId, TopicId};
 use crate::machine::{CommandError, PartitionWriter};
@@ -10,11 +10,11 @@ use crate::time::Timestamp;
 
 pub(crate) fn set_share(
     partition: &mut PartitionWriter<'_, '_>,
-    SetShare { topic, share }: SetShare,
+    SetShare { topic_id: topic, share }: SetShare,
 ) -> Result<Reply, CommandError> {
     // Version 0 means that the topic was never configured.
     let id = TopicId(topic);
-    let configured = partition.topics.topic(id).filter(|topic| topic.version > 0);
+    let configured = partition.topics.topic(id).filter(|topic| topic.settings_version > 0);
     let topic = configured.ok_or(Refusal::Invalid { field: "topic", expected: "a topic with settings" })?;
     let stored_revision = topic.share.as_ref().map_or(0, |stored| stored.revision);
     if share.revision.checked_sub(1) != Some(stored_revision) {
@@ -24,7 +24,7 @@ pub(crate) fn set_share(
     }
     partition.topics.change(id, |topic| topic.share = Some(Box::new(share)));
     if let Some(topic) = partition.topics.topic(id) {
-        partition.overlay.put(&keys::topic(id), topic.encode());
+        partition.buffered_store.put(&keys::topic(id), topic.encode());
     }
     // This effect also reports a change of the lane's topic, so the dispatcher gets the new share.
     partition.push_effect(Effect::LaneChanged { lane: LaneId::new(id, Class::Normal) });
@@ -43,12 +43,12 @@ pub(crate) fn adapt_to_settings(topic: &mut Topic, new: &TopicSettings, now: Tim
     let share: &mut Share = topic.share.get_or_insert_default();
     share.revision = share.revision.saturating_add(1);
     if new.concurrency_total == 0 {
-        share.concurrency = LimitPart::default();
+        share.concurrency = ShareOfLimit::default();
     } else if new.concurrency_total < old.concurrency_total {
         share.concurrency.granted = 0;
     }
     if new.rate_per_second_total < old.rate_per_second_total {
-        share.rate = LimitPart::default();
+        share.rate = ShareOfLimit::default();
     }
     // The new settings may shorten leases, also through the maximum run time. Record until when a lease that was
     // granted under the old settings may last.

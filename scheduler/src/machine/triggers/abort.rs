@@ -5,8 +5,8 @@ use crate::injected_bugs::{self, Bug};
 use crate::machine::idempotency::RequestKind;
 use crate::machine::links::lane_when_unblocked;
 use crate::machine::{ApplyContext, CommandError};
-use crate::record::History;
-use crate::reply::{Effect, Outcome, Receipt, Refusal, Reply};
+use crate::record::EndedTriggerDetails;
+use crate::reply::{Effect, Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::TriggerState;
 
 use super::outcome::first_attempt_lane;
@@ -27,7 +27,9 @@ impl ApplyContext<'_, '_> {
         let position = lookup.record.position;
         // In the receipt, attempt 0 promises that no executor has received the work.
         let (outcome, attempt, first_lane) = match lookup.state {
-            TriggerState::Scheduled => (Outcome::Cancelled, 0, lane_when_unblocked(self.partition, &lookup.record)?),
+            TriggerState::Scheduled => {
+                (TriggerStatus::Cancelled, 0, lane_when_unblocked(self.partition, &lookup.record)?)
+            }
             TriggerState::Fired(_) => {
                 // The leader names the generation that was never delivered, if any, and keeps it from delivery.
                 let is_withheld = undelivered_generation == position.generation.number()
@@ -36,17 +38,19 @@ impl ApplyContext<'_, '_> {
                 // `idempotency_generation` is 0 if the trigger was never requeued.
                 let is_undelivered =
                     is_withheld && self.partition.read_trigger(&lookup.record)?.1.idempotency_generation == 0;
-                (Outcome::Aborted, u32::from(!is_undelivered), lane)
+                (TriggerStatus::Aborted, u32::from(!is_undelivered), lane)
             }
             // An executor may have snoozed (postponed) the trigger. It has then been delivered, although no attempt has
             // failed.
             TriggerState::Retrying => {
-                (Outcome::Aborted, old_receipt.attempt.max(1), first_attempt_lane(self.partition, &lookup)?)
+                (TriggerStatus::Aborted, old_receipt.attempt.max(1), first_attempt_lane(self.partition, &lookup)?)
             }
-            TriggerState::EndedIndividually if matches!(old_receipt.outcome, Outcome::Aborted | Outcome::Cancelled) => {
+            TriggerState::EndedIndividually
+                if matches!(old_receipt.outcome, TriggerStatus::Aborted | TriggerStatus::Cancelled) =>
+            {
                 return Ok(Reply::AlreadyDecided(old_receipt));
             }
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+            TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
                 return Err(Refusal::AlreadyEnded(old_receipt).into());
             }
         };
@@ -61,12 +65,12 @@ impl ApplyContext<'_, '_> {
         };
         let mut record = lookup.record;
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Abort, &receipt);
-        if outcome == Outcome::Aborted {
+        if outcome == TriggerStatus::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }
         // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
-        self.end_individually(lookup.hash, &id, record, first_lane, &receipt, History::default())?;
+        self.end_individually(lookup.hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
-        Ok(Reply::Decided(receipt))
+        Ok(Reply::OutcomeDecided(receipt))
     }
 }

@@ -4,8 +4,8 @@ use crate::command::Cancel;
 use crate::machine::idempotency::RequestKind;
 use crate::machine::links::lane_when_unblocked;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
-use crate::record::{History, IdRecord};
-use crate::reply::{Outcome, Receipt, Reply};
+use crate::record::{EndedTriggerDetails, IdRecord};
+use crate::reply::{Receipt, Reply, TriggerStatus};
 
 use super::target::{Precheck, require_unfired};
 
@@ -30,7 +30,7 @@ impl ApplyContext<'_, '_> {
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Cancel, &receipt);
         let first_attempt_lane = lane_when_unblocked(self.partition, &record)?;
         // The trigger ends by itself, not as part of a run. It leaves a history row, by which lists still find it.
-        self.end_individually(lookup.hash, &id, record, first_attempt_lane, &receipt, History::default())?;
+        self.end_individually(lookup.hash, &id, record, first_attempt_lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }
@@ -43,7 +43,7 @@ pub(crate) fn cancellation_receipt(partition: &PartitionWriter<'_, '_>, record: 
         generation: record.position.generation,
         due: record.position.due,
         fired: None,
-        outcome: Outcome::Cancelled,
+        outcome: TriggerStatus::Cancelled,
         decided_at: partition.now,
         executor: String::new(),
         attempt: 0,

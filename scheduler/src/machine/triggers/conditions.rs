@@ -13,9 +13,9 @@ use crate::lane::{LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::idempotency::RequestKind;
 use crate::machine::links::strict_dead_letter_links;
-use crate::machine::topics::limits::TopicLimits;
+use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
-use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
+use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, check, invalid};
 use crate::record::{PastRequest, StoredReceipt};
 use crate::reply::Reply;
@@ -27,9 +27,9 @@ use super::target::require_unfired;
 
 impl ApplyContext<'_, '_> {
     /// Creates a trigger, or applies `if_exists` to the existing one.
-    pub(crate) fn schedule_with_condition(
+    pub(crate) fn schedule_applying_if_exists(
         &mut self,
-        lookup: Option<IdLookup>,
+        lookup: Option<IdRecordWithState>,
         command: Schedule,
         hash: IdHash,
     ) -> Result<Reply, CommandError> {
@@ -41,7 +41,7 @@ impl ApplyContext<'_, '_> {
             (Ok(IfExists::Keep), Some(lookup)) => keep_existing(self.partition, &lookup, &command),
             // `Same` is a plain Schedule: it replays a duplicate request, and rejects different content.
             (Ok(IfExists::Keep | IfExists::Same), lookup) => {
-                self.create_or_replay(lookup, command, hash, TopicLimits::Normal)
+                self.create_or_replay(lookup, command, hash, TopicCreationLimits::Normal)
             }
             (Ok(IfExists::Restart) | Err(_), _) => Err(invalid("if_exists", "same, keep or replace")),
         }
@@ -55,13 +55,13 @@ impl ApplyContext<'_, '_> {
 
     fn create_or_replace(
         &mut self,
-        lookup: Option<IdLookup>,
+        lookup: Option<IdRecordWithState>,
         mut command: Schedule,
         hash: IdHash,
     ) -> Result<Reply, CommandError> {
         let request_id = take(&mut command.request_id);
         let fingerprint = command.fingerprint;
-        self.deduplication_window.validate(&request_id)?;
+        self.deduplication_window.reject_malformed_or_too_old(&request_id)?;
         let reply = match lookup {
             Some(lookup) => {
                 match self.deduplication_window.reply_if_duplicate(
@@ -74,7 +74,7 @@ impl ApplyContext<'_, '_> {
                     None => self.replace_existing(lookup, command)?,
                 }
             }
-            None => self.create_or_replay(None, command, hash, TopicLimits::Normal)?,
+            None => self.create_or_replay(None, command, hash, TopicCreationLimits::Normal)?,
         };
         self.remember_reply(hash, &request_id, RequestKind::Replace, fingerprint, &reply)?;
         Ok(reply)
@@ -82,7 +82,7 @@ impl ApplyContext<'_, '_> {
 
     /// Writes the replacement. The id row keeps the fingerprint (content hash) and reply of its first request, because
     /// a duplicate of that request may still arrive.
-    fn replace_existing(&mut self, lookup: IdLookup, mut command: Schedule) -> Result<Reply, CommandError> {
+    fn replace_existing(&mut self, lookup: IdRecordWithState, mut command: Schedule) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         let has_ended = lookup.state.has_ended_or_is_dead();
         let is_restart =
@@ -96,20 +96,22 @@ impl ApplyContext<'_, '_> {
             require_unfired(self.partition, lookup)?.record
         };
         let due = resolve_due(self.partition.now, when)?;
-        let topic = find_or_create_topic(self.partition, &command.namespace, &command.topic, TopicLimits::Normal)?;
+        let topic =
+            find_or_create_topic(self.partition, &command.namespace, &command.topic, TopicCreationLimits::Normal)?;
         let lane = LaneId::new(topic, class);
         let mut trigger = build_trigger(self.partition, &mut command, &due, record.created);
         trigger.links = if is_restart {
             self.linker().link_new_trigger(&mut command, &trigger.payload)?
         } else {
-            self.linker().link_replacement(&record, &mut command, &trigger.payload, due.time)?
+            self.linker().links_for_replacement(&record, &mut command, &trigger.payload, due.time)?
         };
         if let (Some(old), Some(links)) = (dead_letter_links, &mut trigger.links) {
             self.linker().inherit_concurrency_slot(&command, &old, links, due.time)?;
         }
         // The time is stored plus one, because 0 marks a trigger that has not changed since its first Schedule.
         trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
-        let receipt = scheduled_receipt(Position { due: due.time, generation: self.partition.generation() }, &trigger);
+        let receipt =
+            scheduled_receipt(Position { due: due.time, generation: self.partition.command_generation() }, &trigger);
 
         let old_position = record.position;
         remember_first_generation_and_due(&mut record, old_position.due);
@@ -122,27 +124,27 @@ impl ApplyContext<'_, '_> {
         });
         // In the counts of campaigns, `None` means "not counted": the old trigger leaves them, and the new one enters.
         if !is_restart {
-            self.campaign_changes.move_stored_trigger(self.partition, &record, None)?;
+            self.campaign_changes.recount_stored_trigger(self.partition, &record, None)?;
             self.partition.remove_trigger_row(record.lane, old_position);
         }
-        self.campaign_changes.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        self.campaign_changes.recount_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Unfinished);
         // The request id is empty here, because `create_or_replace` stores it together with the fingerprint.
         self.write_new_generation(hash, &command.id, record, trigger, lane, due, &Bytes::new(), RequestKind::Replace)?;
         self.partition.notify_watchers(&command.namespace, &command.id);
-        Ok(Reply::Existed { receipt, replayed: false, local_time: command.local_time })
+        Ok(Reply::KeptOrReplaced { receipt, replayed: false, local_time: command.local_time })
     }
 }
 
 fn keep_existing(
     partition: &PartitionWriter<'_, '_>,
-    lookup: &IdLookup,
+    lookup: &IdRecordWithState,
     command: &Schedule,
 ) -> Result<Reply, CommandError> {
     check::schedule(command, partition.feature_level)?;
     let local_time = match lookup.state {
-        TriggerState::Completed(_) | TriggerState::EndedIndividually => None,
+        TriggerState::CompletedInRun(_) | TriggerState::EndedIndividually => None,
         _ => partition.read_trigger(&lookup.record)?.1.local_time,
     };
     let replayed = lookup.record.fingerprint == command.fingerprint;
-    Ok(Reply::Existed { receipt: partition.current_receipt(lookup)?, replayed, local_time })
+    Ok(Reply::KeptOrReplaced { receipt: partition.current_receipt(lookup)?, replayed, local_time })
 }

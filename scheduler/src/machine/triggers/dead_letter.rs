@@ -4,10 +4,10 @@ use crate::command::{Drop, Requeue};
 use crate::lane::{Class, LaneId};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::idempotency::RequestKind;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
-use crate::record::{AttemptProgress, History, Trigger, corrupt};
-use crate::reply::{Outcome, Receipt, Refusal, Reply};
+use crate::record::{AttemptHistory, EndedTriggerDetails, Trigger, corrupt_row_error};
+use crate::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState};
 use crate::upgrade::LEVEL_0_3;
 
@@ -16,10 +16,10 @@ use super::target::Precheck;
 
 /// A dead letter and the contents of its row.
 struct DeadLetter {
-    lookup: IdLookup,
+    lookup: IdRecordWithState,
     id: String,
     trigger: Trigger,
-    progress: AttemptProgress,
+    progress: AttemptHistory,
     /// The lane of its first attempt.
     first_attempt_lane: LaneId,
 }
@@ -47,14 +47,14 @@ impl ApplyContext<'_, '_> {
             trigger.idempotency_generation = lookup.record.position.generation.number();
         }
         if let Some(links) = &mut trigger.links {
-            self.linker().record_requeue(lane, links)?;
+            self.linker().update_links_for_requeue(lane, links)?;
         }
-        self.campaign_changes.move_trigger(
+        self.campaign_changes.recount_trigger(
             self.partition.cache,
             lane,
             &trigger,
             Some(CampaignCount::Dead),
-            CampaignCount::Waiting,
+            CampaignCount::Unfinished,
         );
         self.partition.remove_trigger_row(lookup.record.lane, lookup.record.position);
         // `requested_due_plus_one` records a requested due time that was in the past. 0 means that there is none.
@@ -84,26 +84,31 @@ impl ApplyContext<'_, '_> {
             };
         let DeadLetter { lookup, id, progress, first_attempt_lane: lane, .. } = letter;
         let mut record = lookup.record;
-        let failure_receipt = trigger_state::failed_attempt_receipt(record.position, &progress, Outcome::DeadLettered);
+        let failure_receipt =
+            trigger_state::failed_attempt_receipt(record.position, &progress, TriggerStatus::DeadLettered);
         let receipt =
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
         // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
-        self.end_individually(lookup.hash, &id, record, lane, &receipt, History::default())?;
+        self.end_individually(lookup.hash, &id, record, lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))
     }
 }
 
 /// Reads the row of a dead letter. Rejects the command if the trigger is in another state.
-fn load_dead_letter(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Result<DeadLetter, CommandError> {
+fn load_dead_letter(
+    partition: &PartitionWriter<'_, '_>,
+    lookup: IdRecordWithState,
+) -> Result<DeadLetter, CommandError> {
     if !matches!(lookup.state, TriggerState::Dead) {
         return Err(Refusal::NotDeadLettered(partition.current_receipt(&lookup)?).into());
     }
     let (id, trigger) = partition.read_trigger(&lookup.record)?;
     let progress = trigger_state::attempt_progress(&trigger)?.clone();
-    let class = Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?;
+    let class =
+        Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
     let lane = LaneId::new(lookup.record.lane.topic(), class);
     Ok(DeadLetter { lookup, id, trigger, progress, first_attempt_lane: lane })
 }

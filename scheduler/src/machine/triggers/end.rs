@@ -4,7 +4,7 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::ApplyContext;
 use crate::machine::campaigns::CampaignCount;
-use crate::record::{History, IdRecord, Stage, StoredReceipt, encode_history};
+use crate::record::{EndedTriggerDetails, IdRecord, Stage, StoredReceipt, encode_ended_details};
 use crate::reply::Receipt;
 use crate::state::trigger_state;
 use crate::store::StoreError;
@@ -18,10 +18,10 @@ impl ApplyContext<'_, '_> {
         mut record: IdRecord,
         first_attempt_lane: LaneId,
         receipt: &Receipt,
-        mut history: History,
+        mut history: EndedTriggerDetails,
     ) -> Result<(), StoreError> {
         self.linker().record_end(id, &record, receipt.outcome, &mut history)?;
-        self.campaign_changes.move_stored_trigger(
+        self.campaign_changes.recount_stored_trigger(
             self.partition,
             &record,
             Some(CampaignCount::after_outcome(receipt.outcome)),
@@ -43,7 +43,13 @@ impl ApplyContext<'_, '_> {
         record.visible_until = visible_until;
         record.extras.final_receipt = Some(StoredReceipt::from(receipt));
         self.partition.put_id_record(hash, &record);
-        self.partition.put_history(hash, encode_history(id, &history), first_attempt_lane, position, visible_until);
+        self.partition.put_history(
+            hash,
+            encode_ended_details(id, &history),
+            first_attempt_lane,
+            position,
+            visible_until,
+        );
         Ok(())
     }
 }

@@ -13,7 +13,7 @@ use crate::keys::IdHash;
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::{ApplyContext, check};
-use crate::record::{Trigger, campaign, encode_row_prefix};
+use crate::record::{Trigger, campaign, encode_format_and_id};
 use crate::reply::Reply;
 use crate::state::trigger_state::scheduled_receipt;
 use crate::upgrade::{LEVEL_0_2, LEVEL_0_4};
@@ -75,7 +75,7 @@ impl<'a> SimpleSchedule<'a> {
         let traceparent = fields.text(14).unwrap_or_default();
         let when = fields.varint(20).map(When::At).or_else(|| fields.varint(21).map(When::After))?;
         let is_simple = outer.0.is_empty() && fields.0.is_empty() && !injected_bugs::is_enabled(Bug::UnstableOrder);
-        let is_valid = check::names(namespace, id, topic).is_ok()
+        let is_valid = check::namespace_id_and_topic(namespace, id, topic).is_ok()
             && check::sizes(shard_key, payload.len(), label_count).is_ok()
             && check::traceparent(traceparent).is_ok()
             // `true`: a field may be 0, to inherit the topic's value.
@@ -100,7 +100,7 @@ impl<'a> SimpleSchedule<'a> {
 
     /// Returns the value of the trigger's row. `other_fields` has the fields that follow the labels.
     fn encode_row(&self, other_fields: &Trigger) -> Vec<u8> {
-        let mut row = encode_row_prefix(self.id, self.content.len() + other_fields.encoded_len());
+        let mut row = encode_format_and_id(self.id, self.content.len() + other_fields.encoded_len());
         let mut offset = row.len();
         row.extend_from_slice(self.content);
         // Renumber the copied fields. Each has a key of one byte, a length and its content.
@@ -124,7 +124,7 @@ impl ApplyContext<'_, '_> {
         let topic = self.partition.topics.find(schedule.namespace, schedule.topic).filter(|topic| !topic.deleted)?;
         let lane = LaneId::new(topic.id, schedule.class);
         let due = resolve_due(self.partition.now, schedule.when).ok()?;
-        let position = Position { due: due.time, generation: self.partition.generation() };
+        let position = Position { due: due.time, generation: self.partition.command_generation() };
         let other_fields = Trigger {
             retry: schedule.retry,
             // This is 0 unless the requested time was in the past.
@@ -140,12 +140,12 @@ impl ApplyContext<'_, '_> {
         };
         if other_fields.in_campaign {
             // The trigger is new, so it leaves no count (`None`).
-            self.campaign_changes.move_in_campaign(
+            self.campaign_changes.recount_in_campaign(
                 self.partition.cache,
                 lane.topic(),
                 schedule.campaign,
                 None,
-                Some(CampaignCount::Waiting),
+                Some(CampaignCount::Unfinished),
             );
         }
         self.partition.insert_encoded_trigger_row(lane, position, schedule.encode_row(&other_fields));
@@ -211,9 +211,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::command::{Command, Kind, Label, Schedule};
+    use crate::command::{Command, CommandKind, Label, Schedule};
     use crate::machine::domain::NoDomain;
-    use crate::machine::{Applied, Halt, Machine, RawEntry};
+    use crate::machine::{ApplyOutput, Halt, Machine, RawEntry};
     use crate::memory::MemoryStore;
     use crate::overlay::Overlay;
     use crate::store::Write;
@@ -222,7 +222,7 @@ mod tests {
     const NOW: u64 = 1_800_000_000_000;
 
     fn encoded(schedule: Schedule) -> Vec<u8> {
-        Command { kind: Some(Kind::Schedule(schedule)) }.encode_to_vec()
+        Command { kind: Some(CommandKind::Schedule(schedule)) }.encode_to_vec()
     }
 
     fn label(key: &str, value: &str) -> Label {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     /// Returns the result of each entry, up to the first that halts. `prefix` is prepended to every command.
-    fn applied(entries: &[Vec<Vec<u8>>], level: u32, prefix: &[u8]) -> Vec<Result<(Applied, Vec<Write>), u64>> {
+    fn applied(entries: &[Vec<Vec<u8>>], level: u32, prefix: &[u8]) -> Vec<Result<(ApplyOutput, Vec<Write>), u64>> {
         let mut machine = Machine::new(NoDomain);
         let mut store = MemoryStore::default();
         let mut all = Vec::new();

@@ -7,16 +7,16 @@
 
 use bytes::Bytes;
 
-use crate::command::{Complete, DeliveryRef, Fail, Retry, Skip, SkipLate, Token};
+use crate::command::{Complete, DeliveryRef, Fail, FencingToken, Retry, Skip, SkipLate};
 use crate::injected_bugs::{self, Bug};
 use crate::keys::{self, IdHash};
 use crate::lane::{Class, LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::topics::settings::hold_back_lane_if_needed;
-use crate::machine::writer::{IdLookup, remember_first_generation_and_due};
+use crate::machine::writer::{IdRecordWithState, remember_first_generation_and_due};
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, SNOOZES_MAX, check, invalid, retry};
-use crate::record::{AttemptProgress, History, IdRecord, Stage, Trigger, corrupt};
-use crate::reply::{FiringEntry, Outcome, Receipt, Refusal, Reply};
+use crate::record::{AttemptHistory, EndedTriggerDetails, IdRecord, Stage, Trigger, corrupt_row_error};
+use crate::reply::{FiringEntry, Receipt, Refusal, Reply, TriggerStatus};
 use crate::state::trigger_state::{self, TriggerState, first_firing_entry};
 use crate::time::{Delay, Timestamp};
 use crate::upgrade::{LEVEL_0_3, LEVEL_0_4};
@@ -28,7 +28,7 @@ use super::target::{Precheck, require_generation};
 struct AttemptFailure {
     error: String,
     executor: String,
-    token: Option<Token>,
+    token: Option<FencingToken>,
     /// Number of failed attempts, including this one.
     failed_attempts: u32,
     /// Whether neither this delivery nor an earlier one had an effect.
@@ -87,7 +87,7 @@ impl ApplyContext<'_, '_> {
         }
         match lookup.state {
             TriggerState::Scheduled => return Err(not_fired()),
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+            TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
                 return Ok(Reply::AlreadyDecided(self.partition.current_receipt(&lookup)?));
             }
             TriggerState::Fired(_) | TriggerState::Retrying => {}
@@ -103,23 +103,23 @@ impl ApplyContext<'_, '_> {
             generation: lookup.record.position.generation,
             due: first_attempt.due,
             fired: Some(first_attempt.fired),
-            outcome: Outcome::Completed,
+            outcome: TriggerStatus::Completed,
             decided_at: self.partition.now,
             executor: delivery.executor,
             attempt: delivery.attempt,
             token: delivery.token,
         };
-        self.partition.overlay.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
+        self.partition.buffered_store.add_to_counter(&keys::completions_counter(first_attempt.lane), 1);
         self.end_individually(
             lookup.hash,
             &delivery.id,
             lookup.record,
             first_attempt.lane,
             &receipt,
-            History { output, ..History::default() },
+            EndedTriggerDetails { output, ..EndedTriggerDetails::default() },
         )?;
         self.partition.notify_watchers(&delivery.namespace, &delivery.id);
-        Ok(Reply::Decided(receipt))
+        Ok(Reply::OutcomeDecided(receipt))
     }
 
     /// Records a failed attempt. The trigger moves to a retry lane, or to the dead letters after its last attempt. A
@@ -137,7 +137,7 @@ impl ApplyContext<'_, '_> {
         fired_trigger.snoozes += u32::from(is_snooze);
         fired_trigger.expired_leases += u32::from(command.lease_expired && self.partition.feature_level >= LEVEL_0_3);
         let topic = self.partition.topic_of(fired_trigger.first_attempt.lane)?;
-        let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt("topic"))?;
+        let policy = topic.settings.retry.as_ref().ok_or_else(|| corrupt_row_error("topic"))?;
         let policy =
             retry::effective_policy(fired_trigger.trigger.retry.as_ref(), policy, self.partition.feature_level);
         let error = match (command.error.is_empty(), command.lease_expired) {
@@ -153,7 +153,9 @@ impl ApplyContext<'_, '_> {
         let failure =
             AttemptFailure { error, executor: delivery.executor, token: delivery.token, failed_attempts, no_effect };
         if !is_snooze && delivery.attempt >= policy.max_attempts {
-            return self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::Decided);
+            return self
+                .move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure)
+                .map(Reply::OutcomeDecided);
         }
         let generation = lookup.record.position.generation;
         let requested_delay = Delay::from_millis(command.retry_after_ms);
@@ -178,7 +180,7 @@ impl ApplyContext<'_, '_> {
             self.partition.now.after(delay)
         };
         self.move_after_failure(&delivery.namespace, lookup, fired_trigger, failure, Stage::Retry, not_before)
-            .map(Reply::Decided)
+            .map(Reply::OutcomeDecided)
     }
 
     /// Dead-letters a trigger after a permanent failure.
@@ -197,7 +199,7 @@ impl ApplyContext<'_, '_> {
             failed_attempts: delivery.attempt,
             no_effect: false,
         };
-        self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::Decided)
+        self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::OutcomeDecided)
     }
 
     /// Dead-letters a fired trigger that was not delivered within its late policy.
@@ -258,7 +260,7 @@ impl ApplyContext<'_, '_> {
     fn move_to_dead_lane(
         &mut self,
         namespace: &str,
-        lookup: IdLookup,
+        lookup: IdRecordWithState,
         fired_trigger: FiredTrigger,
         failure: AttemptFailure,
     ) -> Result<Receipt, CommandError> {
@@ -269,7 +271,7 @@ impl ApplyContext<'_, '_> {
     fn move_after_failure(
         &mut self,
         namespace: &str,
-        lookup: IdLookup,
+        lookup: IdRecordWithState,
         fired_trigger: FiredTrigger,
         failure: AttemptFailure,
         stage: Stage,
@@ -283,16 +285,16 @@ impl ApplyContext<'_, '_> {
             self.linker().record_failure(namespace, &id, links, stage)?;
         }
         if stage == Stage::Dead {
-            self.campaign_changes.move_trigger(
+            self.campaign_changes.recount_trigger(
                 self.partition.cache,
                 lane,
                 &trigger,
-                Some(CampaignCount::Waiting),
+                Some(CampaignCount::Unfinished),
                 CampaignCount::Dead,
             );
         }
         self.partition.remove_trigger_row(record.lane, record.position);
-        let progress = AttemptProgress {
+        let progress = AttemptHistory {
             first_attempt_class_number: lane.class() as u32,
             first_due_ms: first_due.as_millis(),
             fired_time: fired.time.as_millis(),
@@ -308,15 +310,15 @@ impl ApplyContext<'_, '_> {
             no_effect: failure.no_effect,
         };
         let (class, outcome) = match stage {
-            Stage::Dead => (Class::Dead, Outcome::DeadLettered),
-            _ if self.partition.feature_level >= LEVEL_0_4 => (lane.class().retry_class(), Outcome::Retrying),
-            _ => (Class::Retry, Outcome::Retrying),
+            Stage::Dead => (Class::Dead, TriggerStatus::DeadLettered),
+            _ if self.partition.feature_level >= LEVEL_0_4 => (lane.class().retry_class(), TriggerStatus::Retrying),
+            _ => (Class::Retry, TriggerStatus::Retrying),
         };
         record.stage = stage;
         record.lane = LaneId::new(lane.topic(), class);
         record.position = Position { due, generation: record.position.generation };
         let receipt = trigger_state::failed_attempt_receipt(record.position, &progress, outcome);
-        trigger.progress = Some(progress);
+        trigger.attempt_history = Some(progress);
         hold_back_lane_if_needed(self.partition, record.lane)?;
         self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
         self.partition.put_id_record(lookup.hash, &record);
@@ -330,7 +332,7 @@ impl ApplyContext<'_, '_> {
 fn find_current_attempt(
     partition: &PartitionWriter<'_, '_>,
     delivery: &DeliveryRef,
-) -> Result<Precheck<IdLookup, Reply>, CommandError> {
+) -> Result<Precheck<IdRecordWithState, Reply>, CommandError> {
     let lookup = partition.require_trigger(&delivery.namespace, &delivery.id)?;
     let position = lookup.record.position;
     if position.generation.number() != delivery.generation {
@@ -338,7 +340,7 @@ fn find_current_attempt(
     }
     let failed_attempts = match &lookup.state {
         TriggerState::Scheduled => return Err(not_fired()),
-        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+        TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
             return Ok(Precheck::ReplyEarly(Reply::AlreadyDecided(partition.current_receipt(&lookup)?)));
         }
         TriggerState::Fired(_) => 0,
@@ -368,12 +370,12 @@ fn find_current_attempt(
 /// Returns the lane in which a fired trigger had its first attempt.
 pub(crate) fn first_attempt_lane(
     partition: &PartitionWriter<'_, '_>,
-    lookup: &IdLookup,
+    lookup: &IdRecordWithState,
 ) -> Result<LaneId, CommandError> {
     Ok(load_fired(partition, lookup)?.first_attempt.lane)
 }
 
-fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdLookup) -> Result<FiredTrigger, CommandError> {
+fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdRecordWithState) -> Result<FiredTrigger, CommandError> {
     let record = &lookup.record;
     let (id, trigger) = partition.read_trigger(record)?;
     if let TriggerState::Fired(fired) = lookup.state {
@@ -387,13 +389,14 @@ fn load_fired(partition: &PartitionWriter<'_, '_>, lookup: &IdLookup) -> Result<
         });
     }
     let progress = trigger_state::attempt_progress(&trigger)?;
-    let class = Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt("trigger"))?;
+    let class =
+        Class::from_priority(progress.first_attempt_class_number).ok_or_else(|| corrupt_row_error("trigger"))?;
     let first_attempt = FirstAttempt {
         lane: LaneId::new(record.lane.topic(), class),
         due: Timestamp::from_millis(progress.first_due_ms),
         fired: first_firing_entry(progress),
     };
-    let AttemptProgress { failed_attempts, snoozes, expired_leases, .. } = *progress;
+    let AttemptHistory { failed_attempts, snoozes, expired_leases, .. } = *progress;
     Ok(FiredTrigger { id, trigger, first_attempt, failed_attempts, snoozes, expired_leases })
 }
 

@@ -27,13 +27,13 @@ pub(crate) fn redact(
 ) -> Result<bool, StoreError> {
     let Some((key, old_trigger)) = stored_row(partition, namespace, id)? else { return Ok(false) };
     let mut trigger = Trigger { payload, ..old_trigger.clone() };
-    if let Some(progress) = &mut trigger.progress {
+    if let Some(progress) = &mut trigger.attempt_history {
         progress.error.clear();
     }
     if trigger == old_trigger {
         return Ok(false);
     }
-    partition.overlay.put(&key, encode_trigger(id, &trigger));
+    partition.buffered_store.put(&key, encode_trigger(id, &trigger));
     Ok(true)
 }
 
@@ -45,6 +45,6 @@ fn stored_row(
 ) -> Result<Option<(Vec<u8>, Trigger)>, StoreError> {
     let Some(lookup) = partition.look_up_id(IdHash::of(namespace, id))? else { return Ok(None) };
     let key = keys::trigger(lookup.record.lane, lookup.record.position).to_vec();
-    let Some(value) = partition.overlay.get(&key)? else { return Ok(None) };
+    let Some(value) = partition.buffered_store.get(&key)? else { return Ok(None) };
     Ok(Some((key, decode_trigger(&value)?.1)))
 }

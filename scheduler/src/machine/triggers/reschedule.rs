@@ -77,11 +77,11 @@ impl ApplyContext<'_, '_> {
         request_id: &Bytes,
         kind: RequestKind,
     ) -> Result<Receipt, CommandError> {
-        let position = Position { due: due.time, generation: self.partition.generation() };
+        let position = Position { due: due.time, generation: self.partition.command_generation() };
         // These times are stored plus one, so that 0 can mean none.
         trigger.requested_due_plus_one = due.requested_due_plus_one;
         trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
-        trigger.progress = None;
+        trigger.attempt_history = None;
         trigger.blocked_ms = 0;
         let receipt = scheduled_receipt(position, &trigger);
         self.deduplication_window.remember(&mut record.extras, request_id, kind, &receipt);

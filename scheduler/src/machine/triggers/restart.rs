@@ -2,38 +2,53 @@
 
 use crate::keys;
 use crate::machine::campaigns::CampaignCount;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError};
-use crate::record::{History, IdRecord, corrupt, encode_history};
-use crate::reply::Outcome;
+use crate::record::{EndedTriggerDetails, IdRecord, corrupt_row_error, encode_ended_details};
+use crate::reply::TriggerStatus;
 use crate::state::trigger_state::{self, TriggerState};
 use crate::time::Timestamp;
 
 impl ApplyContext<'_, '_> {
     /// Removes the ended trigger of an id from reads and lists. Returns the id's row, which keeps its request ids.
-    pub(crate) fn free_id_for_restart(&mut self, id: &str, lookup: IdLookup) -> Result<IdRecord, CommandError> {
-        let IdLookup { hash, mut record, state } = lookup;
+    pub(crate) fn free_id_for_restart(
+        &mut self,
+        id: &str,
+        lookup: IdRecordWithState,
+    ) -> Result<IdRecord, CommandError> {
+        let IdRecordWithState { hash, mut record, state } = lookup;
         let lane = record.lane;
         let position = record.position;
         match state {
             TriggerState::Dead => {
                 // The dead letter can no longer be requeued, so its links and its campaign's counts are updated.
-                self.linker().record_end(id, &record, Outcome::DeadLettered, &mut History::default())?;
-                self.campaign_changes.move_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
+                self.linker().record_end(
+                    id,
+                    &record,
+                    TriggerStatus::DeadLettered,
+                    &mut EndedTriggerDetails::default(),
+                )?;
+                self.campaign_changes.recount_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
                 self.partition.remove_trigger_row(lane, position);
             }
             // Lists find the ended trigger by its history row. An expiry row schedules the deletion of that row.
             TriggerState::EndedIndividually => {
-                self.partition.overlay.delete(&keys::history(lane, position));
-                self.partition.overlay.delete(&keys::expiry(record.visible_until, hash));
+                self.partition.buffered_store.delete(&keys::individually_ended_index(lane, position));
+                self.partition.buffered_store.delete(&keys::expiry(record.visible_until, hash));
             }
             // The success is stored in a run, a row that it shares with other triggers and that stays as it is. A
             // history row at the same position hides this success for as long as the run is visible.
-            TriggerState::Completed(_) => {
-                let (_, run) =
-                    trigger_state::find_run(self.partition.overlay, lane, position)?.ok_or_else(|| corrupt("run"))?;
+            TriggerState::CompletedInRun(_) => {
+                let (_, run) = trigger_state::find_run(self.partition.buffered_store, lane, position)?
+                    .ok_or_else(|| corrupt_row_error("run"))?;
                 let until = self.partition.unused_expiry_time(run.visible_until, hash)?;
-                self.partition.put_history(hash, encode_history(id, &History::default()), lane, position, until);
+                self.partition.put_history(
+                    hash,
+                    encode_ended_details(id, &EndedTriggerDetails::default()),
+                    lane,
+                    position,
+                    until,
+                );
             }
             TriggerState::Scheduled | TriggerState::Fired(_) | TriggerState::Retrying => {
                 return Err(CommandError::Halt(format!("{id} was restarted before its end")));

@@ -30,7 +30,7 @@ impl ApplyContext<'_, '_> {
         match lookup.state {
             TriggerState::Retrying => {}
             TriggerState::Scheduled | TriggerState::Fired(_) => return Err(Refusal::NotRetrying(receipt).into()),
-            TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+            TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
                 return Err(Refusal::AlreadyEnded(receipt).into());
             }
         }
@@ -61,5 +61,9 @@ pub(crate) fn earliest_retry_time(
     generation: Generation,
 ) -> Timestamp {
     let is_above_floor = Position { due: partition.now, generation } >= partition.topics.lane_marks(lane).floor;
-    if is_above_floor && partition.feature_level >= LEVEL_0_4 { partition.now } else { partition.now.next() }
+    if is_above_floor && partition.feature_level >= LEVEL_0_4 {
+        partition.now
+    } else {
+        partition.now.next_millisecond()
+    }
 }

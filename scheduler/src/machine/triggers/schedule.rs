@@ -11,9 +11,9 @@ use crate::keys::IdHash;
 use crate::lane::{LaneId, Position};
 use crate::machine::campaigns::CampaignCount;
 use crate::machine::idempotency::OriginalReply;
-use crate::machine::topics::limits::TopicLimits;
+use crate::machine::topics::limits::TopicCreationLimits;
 use crate::machine::topics::numbers::find_or_create_topic;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter, SCHEDULING_HORIZON, check};
 use crate::record::{IdExtras, IdRecord, Stage, Trigger, campaign};
 use crate::reply::{Refusal, Reply};
@@ -37,14 +37,14 @@ impl ApplyContext<'_, '_> {
         {
             // Earlier commands of this entry may have ended triggers. Update their dependents now, so that this command
             // sees them as it would in a later entry.
-            self.pass_results_early()?;
+            self.update_dependents_early()?;
         }
         let lookup = self.partition.look_up_id(hash)?;
         // `Same` is the default: it accepts a duplicate request, and rejects other content.
         if command.if_exists != IfExists::Same as i32 && self.partition.feature_level >= LEVEL_0_2 {
-            return self.schedule_with_condition(lookup, command, hash);
+            return self.schedule_applying_if_exists(lookup, command, hash);
         }
-        self.create_or_replay(lookup, command, hash, TopicLimits::Normal)
+        self.create_or_replay(lookup, command, hash, TopicCreationLimits::Normal)
     }
 
     /// Like [`schedule`](Self::schedule), for an id that contains a generation of this entry, so that no older trigger
@@ -52,24 +52,24 @@ impl ApplyContext<'_, '_> {
     pub(crate) fn schedule_with_unique_id(&mut self, command: Schedule, hash: IdHash) -> Result<Reply, CommandError> {
         let lookup = self.partition.look_up_id_in_overlay(hash)?;
         // The relaxed limits let a business create its topic even if callers have used up theirs.
-        self.create_or_replay(lookup, command, hash, TopicLimits::Relaxed)
+        self.create_or_replay(lookup, command, hash, TopicCreationLimits::Relaxed)
     }
 
     /// Creates the trigger if its id is free. Otherwise repeats the reply to the request with the same content, or
     /// rejects the command if there was none.
     pub(crate) fn create_or_replay(
         &mut self,
-        lookup: Option<IdLookup>,
+        lookup: Option<IdRecordWithState>,
         mut command: Schedule,
         hash: IdHash,
-        limits: TopicLimits,
+        limits: TopicCreationLimits,
     ) -> Result<Reply, CommandError> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         if let Some(lookup) = lookup {
             if lookup.record.fingerprint != command.fingerprint {
                 return match &lookup.record.extras.latest_replacement {
                     Some(replacement) if replacement.fingerprint == command.fingerprint => {
-                        Ok(OriginalReply::from_request(replacement)?.into_schedule_reply(command.local_time))
+                        Ok(OriginalReply::from_past_request(replacement)?.into_schedule_reply(command.local_time))
                     }
                     _ => Err(Refusal::AlreadyExists(self.partition.current_receipt(&lookup)?).into()),
                 };
@@ -80,13 +80,13 @@ impl ApplyContext<'_, '_> {
         let due = resolve_due(self.partition.now, when)?;
         let topic = find_or_create_topic(self.partition, &command.namespace, &command.topic, limits)?;
         let lane = LaneId::new(topic, class);
-        let position = Position { due: due.time, generation: self.partition.generation() };
+        let position = Position { due: due.time, generation: self.partition.command_generation() };
         let mut trigger = build_trigger(self.partition, &mut command, &due, self.partition.now);
         trigger.links = self.linker().link_new_trigger(&mut command, &trigger.payload)?;
         let mut record = new_id_record(self.partition.now, lane, position, command.fingerprint, command.local_time);
         self.linker().insert_or_block(&command.id, &mut record, &mut trigger)?;
         // `None`: the trigger was in none of its campaign's counts before.
-        self.campaign_changes.move_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Waiting);
+        self.campaign_changes.recount_trigger(self.partition.cache, lane, &trigger, None, CampaignCount::Unfinished);
         self.partition.put_id_record(hash, &record);
         self.partition.notify_watchers(&command.namespace, &command.id);
         let receipt = scheduled_receipt(position, &trigger);
@@ -125,7 +125,7 @@ pub(crate) fn build_trigger(
         requested_due_plus_one: due.requested_due_plus_one,
         created_ms: created.as_millis(),
         changed_at_plus_one: 0,
-        progress: None,
+        attempt_history: None,
         // 0: the idempotency key contains the current generation.
         idempotency_generation: 0,
         links: None,

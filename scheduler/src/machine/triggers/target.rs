@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::injected_bugs::{self, Bug};
 use crate::machine::idempotency::RequestKind;
-use crate::machine::writer::IdLookup;
+use crate::machine::writer::IdRecordWithState;
 use crate::machine::{ApplyContext, CommandError, PartitionWriter};
 use crate::record::IdRecord;
 use crate::reply::{Receipt, Refusal};
@@ -26,8 +26,8 @@ impl ApplyContext<'_, '_> {
         expected_generation: u64,
         request_id: &Bytes,
         kind: RequestKind,
-    ) -> Result<Precheck<IdLookup, Receipt>, CommandError> {
-        self.deduplication_window.validate(request_id)?;
+    ) -> Result<Precheck<IdRecordWithState, Receipt>, CommandError> {
+        self.deduplication_window.reject_malformed_or_too_old(request_id)?;
         let lookup = self.partition.require_trigger(namespace, id)?;
         if let Some(original_receipt) =
             self.deduplication_window.receipt_if_duplicate(&lookup.record, request_id, kind)?
@@ -40,14 +40,17 @@ impl ApplyContext<'_, '_> {
 }
 
 /// Returns the trigger, or a rejection if it has fired or ended.
-pub(crate) fn require_unfired(partition: &PartitionWriter<'_, '_>, lookup: IdLookup) -> Result<IdLookup, CommandError> {
+pub(crate) fn require_unfired(
+    partition: &PartitionWriter<'_, '_>,
+    lookup: IdRecordWithState,
+) -> Result<IdRecordWithState, CommandError> {
     match lookup.state {
         TriggerState::Scheduled => Ok(lookup),
         TriggerState::Fired(_) if injected_bugs::is_enabled(Bug::CancelsFired) => Ok(lookup),
         TriggerState::Fired(_) | TriggerState::Retrying => {
             Err(Refusal::AlreadyFired(partition.current_receipt(&lookup)?).into())
         }
-        TriggerState::Completed(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
+        TriggerState::CompletedInRun(_) | TriggerState::Dead | TriggerState::EndedIndividually => {
             Err(Refusal::AlreadyEnded(partition.current_receipt(&lookup)?).into())
         }
     }

@@ -5,7 +5,7 @@
 
 use sha2::{Digest, Sha256};
 
-use crate::command::{Change, IfExists, Transact};
+use crate::command::{IfExists, Transact, TransactChange};
 use crate::keys::IdHash;
 use crate::machine::idempotency::{OriginalReply, RequestKind, request_too_old};
 use crate::machine::{ApplyContext, CommandError, invalid};
@@ -13,7 +13,7 @@ use crate::reply::{Refusal, Reply};
 
 /// An operation and the hash of its id.
 struct HashedOperation {
-    change: Change,
+    change: TransactChange,
     hash: IdHash,
 }
 
@@ -25,7 +25,7 @@ impl ApplyContext<'_, '_> {
         let changes =
             changes.ok_or_else(|| CommandError::Halt("an operation of a kind this build does not know".into()))?;
         let operations = hash_operations(changes)?;
-        self.deduplication_window.validate(&request_id)?;
+        self.deduplication_window.reject_malformed_or_too_old(&request_id)?;
         let fingerprint = fingerprint(&operations);
         if let Some(replies) = self.replies_if_duplicate(&operations, &request_id, fingerprint)? {
             return Ok(Reply::Transacted { replies, replayed: true });
@@ -44,12 +44,12 @@ impl ApplyContext<'_, '_> {
         Ok(Reply::Transacted { replies, replayed: false })
     }
 
-    fn apply_operation(&mut self, change: Change, hash: IdHash) -> Result<Reply, CommandError> {
+    fn apply_operation(&mut self, change: TransactChange, hash: IdHash) -> Result<Reply, CommandError> {
         match change {
-            Change::Schedule(command) => self.schedule(command, hash),
-            Change::Cancel(command) => self.cancel(command),
-            Change::Reschedule(command) => self.reschedule(command),
-            Change::RunNow(command) => self.run_now(command),
+            TransactChange::Schedule(command) => self.schedule(command, hash),
+            TransactChange::Cancel(command) => self.cancel(command),
+            TransactChange::Reschedule(command) => self.reschedule(command),
+            TransactChange::RunNow(command) => self.run_now(command),
         }
     }
 
@@ -87,17 +87,17 @@ impl ApplyContext<'_, '_> {
 }
 
 /// Validates the operations, and hashes their ids.
-fn hash_operations(changes: Vec<Change>) -> Result<Vec<HashedOperation>, CommandError> {
+fn hash_operations(changes: Vec<TransactChange>) -> Result<Vec<HashedOperation>, CommandError> {
     if !(1..=Transact::OPERATIONS_MAX).contains(&changes.len()) {
         return Err(invalid("operations", "1..32"));
     }
     let mut operations: Vec<HashedOperation> = Vec::with_capacity(changes.len());
     for (index, change) in changes.into_iter().enumerate() {
         let (namespace, id, request_id) = match &change {
-            Change::Schedule(command) => (&command.namespace, &command.id, &command.request_id),
-            Change::Cancel(command) => (&command.namespace, &command.id, &command.request_id),
-            Change::Reschedule(command) => (&command.namespace, &command.id, &command.request_id),
-            Change::RunNow(command) => (&command.namespace, &command.id, &command.request_id),
+            TransactChange::Schedule(command) => (&command.namespace, &command.id, &command.request_id),
+            TransactChange::Cancel(command) => (&command.namespace, &command.id, &command.request_id),
+            TransactChange::Reschedule(command) => (&command.namespace, &command.id, &command.request_id),
+            TransactChange::RunNow(command) => (&command.namespace, &command.id, &command.request_id),
         };
         let hash = IdHash::of(namespace, id);
         let reject = |field, expected| with_operation_index(index, invalid(field, expected));
@@ -118,10 +118,10 @@ fn fingerprint(operations: &[HashedOperation]) -> u64 {
     let mut hasher = Sha256::new();
     for HashedOperation { change, hash } in operations {
         let (kind, content) = match change {
-            Change::Schedule(command) => (1u8, command.fingerprint),
-            Change::Cancel(_) => (2, 0),
-            Change::Reschedule(_) => (3, 0),
-            Change::RunNow(_) => (4, 0),
+            TransactChange::Schedule(command) => (1u8, command.fingerprint),
+            TransactChange::Cancel(_) => (2, 0),
+            TransactChange::Reschedule(_) => (3, 0),
+            TransactChange::RunNow(_) => (4, 0),
         };
         hasher.update([kind]);
         hasher.update(hash.0);
@@ -133,16 +133,16 @@ fn fingerprint(operations: &[HashedOperation]) -> u64 {
 }
 
 /// Rebuilds the reply to an operation of a duplicate request.
-fn replayed_reply(change: &Change, original_reply: OriginalReply) -> Reply {
+fn replayed_reply(change: &TransactChange, original_reply: OriginalReply) -> Reply {
     match change {
-        Change::Schedule(command) => {
+        TransactChange::Schedule(command) => {
             // If `IfExists::Keep` left an existing trigger unchanged, that trigger is not due at this request's local
             // time.
             let is_kept = original_reply.trigger_existed && command.if_exists() == IfExists::Keep;
             original_reply.into_schedule_reply(command.local_time.clone().filter(|_| !is_kept))
         }
-        Change::Cancel(_) => Reply::Ended(original_reply.receipt),
-        Change::Reschedule(_) | Change::RunNow(_) => Reply::Moved(original_reply.receipt),
+        TransactChange::Cancel(_) => Reply::Ended(original_reply.receipt),
+        TransactChange::Reschedule(_) | TransactChange::RunNow(_) => Reply::Moved(original_reply.receipt),
     }
 }
 

@@ -12,7 +12,7 @@ use std::fmt;
 use fastbloom::BloomFilter;
 
 use crate::keys::{self, IdHash};
-use crate::record::corrupt;
+use crate::record::corrupt_row_error;
 use crate::store::{Read, StoreError, break_if, try_scan};
 
 /// Capacity of a partition's first filter, which takes 80 KiB. A full filter is replaced by one for twice
@@ -104,7 +104,7 @@ impl IdFilter {
         next.row_budget = 0;
         let mut rows = 0;
         try_scan(store, &keys::id(next.complete_below), &[keys::ID + 1], |key, _| {
-            let hash = keys::id_hash(key).ok_or_else(|| corrupt("key of an id"))?;
+            let hash = keys::hash_in_id_key(key).ok_or_else(|| corrupt_row_error("key of an id"))?;
             next.filter.insert(hash);
             next.complete_below = hash;
             next.rows_read += 1;

@@ -15,7 +15,7 @@ use std::ops::ControlFlow;
 use crate::keys;
 use crate::lane::{LaneId, Position, TopicId};
 use crate::overlay::decode_counter;
-use crate::record::corrupt;
+use crate::record::corrupt_row_error;
 use crate::reply::FiringEntry;
 use crate::store::{Read, StoreError, first_row};
 use crate::time::Timestamp;
@@ -52,12 +52,12 @@ impl ApplyCache {
     pub fn load(store: &dyn Read, watermark: Timestamp) -> Result<Self, StoreError> {
         Ok(ApplyCache {
             lanes_with_runs: lanes_with_rows(store, keys::RUN)?,
-            lanes_with_releases: lanes_with_rows(store, keys::RELEASE)?,
+            lanes_with_releases: lanes_with_rows(store, keys::RELEASED_RANGE)?,
             topics_with_links: topics_with_count(store, keys::LINKED_COUNT)?,
             topics_with_campaigns: topics_with_count(store, keys::IN_CAMPAIGNS_COUNT)?,
             fire_records: VecDeque::new(),
             no_removals_from: BTreeMap::new(),
-            removals_tracked_from: Position::end_of(watermark).next(),
+            removals_tracked_from: Position::last_possible_at(watermark).next(),
             id_filter: IdFilter::load(store)?,
         })
     }
@@ -80,7 +80,7 @@ impl ApplyCache {
 
     /// Forgets the topics whose triggers with links, or in campaigns, have all ended. Call it before an entry's
     /// commands, when the counters are complete.
-    pub fn refresh_topics(&mut self, store: &dyn Read) -> Result<(), StoreError> {
+    pub fn prune_link_and_campaign_topics(&mut self, store: &dyn Read) -> Result<(), StoreError> {
         for (topics, tag) in [
             (&mut self.topics_with_links, keys::LINKED_COUNT),
             (&mut self.topics_with_campaigns, keys::IN_CAMPAIGNS_COUNT),
@@ -103,7 +103,7 @@ impl ApplyCache {
     }
 
     /// Records that due rows before this position were removed from the lane.
-    pub fn record_removal(&mut self, lane: LaneId, before: Position) {
+    pub fn record_removal_before(&mut self, lane: LaneId, before: Position) {
         let from = self.no_removals_from.entry(lane).or_default();
         *from = before.max(*from);
     }
@@ -116,7 +116,7 @@ impl ApplyCache {
     }
 
     /// Records an entry that advanced the watermark.
-    pub fn record_firing(&mut self, fired: FiringEntry) {
+    pub fn add_fire_record(&mut self, fired: FiringEntry) {
         if self.fire_records.len() == FIRE_RECORDS_MAX {
             self.fire_records.pop_front();
         }
@@ -142,11 +142,11 @@ impl ApplyCache {
 }
 
 /// Returns the topics whose counter in this table is not zero.
-fn topics_with_count(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
+fn topics_with_count(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<TopicId>, StoreError> {
     let mut topics = Vec::new();
-    store.scan(&[tag], &[tag + 1], &mut |key, value| {
+    store.scan(&[table_tag], &[table_tag + 1], &mut |key, value| {
         if decode_counter(value) != 0 {
-            topics.push(keys::topic_of_counter(key).ok_or_else(|| corrupt("counter of a topic")));
+            topics.push(keys::topic_of_counter(key).ok_or_else(|| corrupt_row_error("counter of a topic")));
         }
         ControlFlow::Continue(())
     })?;
@@ -154,13 +154,13 @@ fn topics_with_count(store: &dyn Read, tag: u8) -> Result<BTreeSet<TopicId>, Sto
 }
 
 /// Returns the lanes that have rows with this tag. It costs one seek per lane.
-fn lanes_with_rows(store: &dyn Read, tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
+fn lanes_with_rows(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
     let mut lanes = BTreeSet::new();
-    let mut from = vec![tag];
+    let mut from = vec![table_tag];
     loop {
-        let read_lane = |key: &[u8], _: &[u8]| keys::lane_of(key).ok_or_else(|| corrupt("lane of a row"));
-        let Some(lane) = first_row(store, &from, &[tag + 1], read_lane)? else { return Ok(lanes) };
-        from = keys::lane_end(tag, lane);
+        let read_lane = |key: &[u8], _: &[u8]| keys::lane_of(key).ok_or_else(|| corrupt_row_error("lane of a row"));
+        let Some(lane) = first_row(store, &from, &[table_tag + 1], read_lane)? else { return Ok(lanes) };
+        from = keys::first_key_after_lane(table_tag, lane);
         lanes.insert(lane);
     }
 }
@@ -182,7 +182,7 @@ mod tests {
         let at = |cache: &ApplyCache, due| cache.fire_record_for(Timestamp::from_millis(due));
         assert_eq!(at(&cache, 0), None);
         for time in [10, 20, 30] {
-            cache.record_firing(fired(time));
+            cache.add_fire_record(fired(time));
         }
         // An uncached entry may precede the first cached one.
         assert_eq!(at(&cache, 9), None);
@@ -191,7 +191,7 @@ mod tests {
         }
         assert_eq!(at(&cache, 31), None);
         for time in 0..FIRE_RECORDS_MAX as u64 - 1 {
-            cache.record_firing(fired(31 + time));
+            cache.add_fire_record(fired(31 + time));
         }
         assert_eq!(cache.fire_records.len(), FIRE_RECORDS_MAX);
         assert_eq!((at(&cache, 29), at(&cache, 30)), (None, Some(fired(30))));
@@ -207,7 +207,7 @@ mod tests {
         let put = |key: Vec<u8>| Write::Put { key, value: Vec::new() };
         let run = |lane, index| put(keys::run(lane, Timestamp::from_millis(5), index, index).to_vec());
         store.write(vec![run(first, 1), run(first, 2), run(third, 3)]);
-        store.write(vec![put(keys::release(second, Position::MIN).to_vec())]);
+        store.write(vec![put(keys::released_range(second, Position::MIN).to_vec())]);
         let cache = ApplyCache::load(&store, Timestamp::MIN).expect("readable");
         assert_eq!([first, second, third].map(|lane| cache.may_have_runs(lane)), [true, false, true]);
         assert_eq!([first, second, third].map(|lane| cache.may_have_releases(lane)), [false, true, false]);

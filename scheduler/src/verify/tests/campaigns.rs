@@ -4,9 +4,9 @@ use super::*;
 use crate::record::campaign::Campaign;
 use crate::record::decode_trigger;
 
-fn of_campaign(id: &str, name: &str) -> Kind {
-    let Kind::Schedule(plain) = schedule(id, "mail", 1_000) else { unreachable!() };
-    Kind::Schedule(Schedule { labels: vec![Label { key: "campaign".into(), value: name.into() }], ..plain })
+fn of_campaign(id: &str, name: &str) -> CommandKind {
+    let CommandKind::Schedule(plain) = schedule(id, "mail", 1_000) else { unreachable!() };
+    CommandKind::Schedule(Schedule { labels: vec![Label { key: "campaign".into(), value: name.into() }], ..plain })
 }
 
 #[test]
@@ -15,7 +15,7 @@ fn wrong_counts_of_campaigns_are_reported() {
         of_campaign("waits", "open"),
         of_campaign("dead", "open"),
         of_campaign("ran", "over"),
-        Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 1)), error: "no".into() }),
+        CommandKind::Fail(Fail { delivery: report("dead", at(1_000, 1, 1)), error: "no".into() }),
         run(mail(Class::Normal), &[at(1_000, 1, 2)]),
     ];
     let whole = applied(FEATURE_LEVEL, vec![(1_000, commands)]);
@@ -40,8 +40,8 @@ fn wrong_counts_of_campaigns_are_reported() {
         (Write::Delete { key: expiry }, "has no expiry"),
         (Write::Delete { key: over }, "belongs to no campaign"),
         (put(&[keys::CAMPAIGN_EXPIRY, 1], ""), "malformed key"),
-        (put(&keys::in_campaigns_counter(TopicId(0)), encode_counter(0)), "is 0, but 2 triggers"),
-        (put(&keys::in_campaigns_counter(TopicId(9)), encode_counter(0)), "unknown topic"),
+        (put(&keys::unfinished_campaign_triggers_counter(TopicId(0)), encode_counter(0)), "is 0, but 2 triggers"),
+        (put(&keys::unfinished_campaign_triggers_counter(TopicId(9)), encode_counter(0)), "unknown topic"),
         (put(&waits, encode_trigger("waits", &unlabelled)), "no label names one"),
     ] {
         let mut store = whole.clone();

@@ -1,16 +1,16 @@
 //! Damages the rows of links.
 
 use super::*;
-use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, Parent, QueuedTrigger, TriggerLinks};
-use crate::record::{decode_history, decode_trigger};
+use crate::record::links::{self, ConcurrencyKey, FollowUp, FollowUpMoves, ParentRow, QueuedTrigger, TriggerLinks};
+use crate::record::{decode_ended_details, decode_trigger};
 
 fn hash(id: &str) -> IdHash {
     IdHash::of("shop", id)
 }
 
-fn linked(id: &str, due: u64, links: Links) -> Kind {
-    let Kind::Schedule(plain) = schedule(id, "mail", due) else { unreachable!() };
-    Kind::Schedule(Schedule { links: Some(Box::new(links)), ..plain })
+fn linked(id: &str, due: u64, links: Links) -> CommandKind {
+    let CommandKind::Schedule(plain) = schedule(id, "mail", due) else { unreachable!() };
+    CommandKind::Schedule(Schedule { links: Some(Box::new(links)), ..plain })
 }
 
 /// Returns a partition with links of every kind:
@@ -23,7 +23,7 @@ fn partition() -> MemoryStore {
     let concurrency = Some(Concurrency { key: "k".into(), limit: 1, strict: false });
     let keyed = || Links { concurrency: concurrency.clone(), ..Links::default() };
     let first = vec![
-        linked("p", 1_000, Links { children: Some(Children::default()), ..Links::default() }),
+        linked("p", 1_000, Links { children: Some(ParentOptions::default()), ..Links::default() }),
         linked("ran", 1_000, child()),
         linked("dead", 1_000, child()),
         schedule("out", "mail", 1_000),
@@ -33,13 +33,17 @@ fn partition() -> MemoryStore {
         linked("second", 2 * MINUTE, keyed()),
         linked("third", 3 * MINUTE, keyed()),
         run(mail(Class::Normal), &[at(1_000, 1, 1)]),
-        Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 2)), error: "no".into() }),
-        Kind::Complete(Complete {
+        CommandKind::Fail(Fail { delivery: report("dead", at(1_000, 1, 2)), error: "no".into() }),
+        CommandKind::Complete(Complete {
             delivery: report("out", at(1_000, 1, 3)),
             output: "42".into(),
             ..Complete::default()
         }),
-        Kind::CloseChildren(CloseChildren { namespace: "shop".into(), id: "p".into(), ..CloseChildren::default() }),
+        CommandKind::CloseChildren(CloseChildren {
+            namespace: "shop".into(),
+            id: "p".into(),
+            ..CloseChildren::default()
+        }),
     ];
     applied(FEATURE_LEVEL, vec![(1_000, first)])
 }
@@ -59,7 +63,7 @@ fn trigger(store: &MemoryStore, id: &str, change: impl FnOnce(&mut Option<Box<Tr
 }
 
 fn follow_ups(store: &MemoryStore, start: u64, end: u64) -> Write {
-    let meta = Meta { follow_ups_start: start, follow_ups_end: end, ..read::meta(store).unwrap() };
+    let meta = Meta { stored_follow_ups_start: start, stored_follow_ups_end: end, ..read::meta(store).unwrap() };
     put(&keys::meta(), meta.to_value())
 }
 
@@ -101,13 +105,13 @@ fn missing_and_unreadable_rows_of_links_are_reported() {
 fn inconsistent_links_are_reported() {
     let whole = partition();
     let links = |id, change: fn(&mut TriggerLinks)| trigger(&whole, id, |links| change(links.as_mut().unwrap()));
-    let parent = |change: fn(&mut Parent)| changed(&whole, &keys::parent_row(hash("p")), change);
+    let parent = |change: fn(&mut ParentRow)| changed(&whole, &keys::parent_row(hash("p")), change);
     let key = |change: fn(&mut ConcurrencyKey)| changed(&whole, &keys::concurrency_key(hash("k")), change);
     let third = keys::concurrency_queue(hash("k"), at(3 * MINUTE, 1, 8));
     let copy = |from: &[u8], to: &[u8]| put(to, whole.rows()[from].to_vec());
-    let history = keys::history(mail(Class::Normal), at(1_000, 1, 3));
+    let history = keys::individually_ended_index(mail(Class::Normal), at(1_000, 1, 3));
     let output = &whole.rows()[&history[..]];
-    assert_eq!(decode_history(output).unwrap().output, "42");
+    assert_eq!(decode_ended_details(output).unwrap().output, "42");
     let floor = LaneMarks { floor: at(1, 0, 0), ..LaneMarks::default() };
     let cases = [
         (put(&keys::linked_counter(TopicId(0)), encode_counter(8)), "is 8, but 7 triggers have links"),
@@ -120,7 +124,7 @@ fn inconsistent_links_are_reported() {
         (links("after", |links| links.dependencies[0].outcome_number = 0), "\"ran\", which will not notify it"),
         (links("child", |links| links.dependents.clear()), "\"child\", which will not notify it"),
         (links("child", |links| links.dependents[0].first_generation += 1), "will not notify it"),
-        (links("child", |links| links.children = Some(Children::default())), "but is not blocked"),
+        (links("child", |links| links.parent_options = Some(ParentOptions::default())), "but is not blocked"),
         (links("child", |links| links.parent.clear()), "\"p\" has 0 pending"),
         (parent(|row| row.counts.pending = 2), "has 2 pending and 1 failed children, but \"p\" has 1 pending"),
         (parent(|row| row.counts.failed = 0), "at least 1 failed"),
@@ -159,7 +163,7 @@ fn only_a_follow_up_excuses_a_trigger_without_an_obstacle() {
     let whole = partition();
     let free_slot = vec![changed(&whole, &keys::concurrency_key(hash("k")), |row: &mut ConcurrencyKey| row.limit = 2)];
     let no_child = vec![
-        changed(&whole, &keys::parent_row(hash("p")), |row: &mut Parent| row.counts.pending = 0),
+        changed(&whole, &keys::parent_row(hash("p")), |row: &mut ParentRow| row.counts.pending = 0),
         trigger(&whole, "child", |links| links.as_mut().unwrap().parent.clear()),
     ];
     for (damage, right, wrong) in [

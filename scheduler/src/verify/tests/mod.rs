@@ -15,7 +15,8 @@ use crate::machine::{FEATURE_LEVEL, Machine};
 use crate::memory::MemoryStore;
 use crate::overlay::encode_counter;
 use crate::record::{
-    History, IdRecord, Run, Stage, encode_fire_record, encode_history, encode_release, encode_trigger,
+    EndedTriggerDetails, IdRecord, Run, Stage, encode_ended_details, encode_fire_record, encode_released_range,
+    encode_trigger,
 };
 use crate::reply::FiringEntry;
 use crate::store::Write;
@@ -36,8 +37,8 @@ fn at(due: u64, index: u64, place: usize) -> Position {
     Position { due: Timestamp::from_millis(due), generation: Generation::new(index, place) }
 }
 
-fn schedule(id: &str, topic: &str, due: u64) -> Kind {
-    Kind::Schedule(Schedule {
+fn schedule(id: &str, topic: &str, due: u64) -> CommandKind {
+    CommandKind::Schedule(Schedule {
         namespace: "shop".into(),
         id: id.into(),
         topic: topic.into(),
@@ -54,18 +55,18 @@ fn report(id: &str, position: Position) -> Option<DeliveryRef> {
         namespace: "shop".into(),
         id: id.into(),
         generation: position.generation.number(),
-        token: Some(Token { epoch: 1, term: 1, counter: 9 }),
+        token: Some(FencingToken { epoch: 1, term: 1, counter: 9 }),
         attempt: 1,
         executor: "e1".into(),
     })
 }
 
-fn run(lane: LaneId, positions: &[Position]) -> Kind {
+fn run(lane: LaneId, positions: &[Position]) -> CommandKind {
     let successes: Vec<_> = positions
         .iter()
         .map(|&position| crate::command::run_codec::Success { position, executor: "e1".into(), token_counter: 1 })
         .collect();
-    Kind::CompleteRun(crate::command::run_codec::encode(lane, 1, 1, successes.iter()))
+    CommandKind::CompleteRun(crate::command::run_codec::encode(lane, 1, 1, successes.iter()))
 }
 
 /// Returns a partition with rows of every kind:
@@ -77,12 +78,12 @@ fn run(lane: LaneId, positions: &[Position]) -> Kind {
 fn partition() -> MemoryStore {
     let limited = TopicSettings { rate_milli_per_second: 1_000, ..crate::record::default_topic_settings() };
     let limits = SetTopic { namespace: "shop".into(), topic: "slow".into(), version: 1, settings: Some(limited) };
-    let mut first: Vec<Kind> = ["a", "b", "c", "gone", "alone", "again", "dead"]
+    let mut first: Vec<CommandKind> = ["a", "b", "c", "gone", "alone", "again", "dead"]
         .into_iter()
         .map(|id| schedule(id, "mail", if id == "gone" { 5 * MINUTE } else { 1_000 }))
         .collect();
     first.extend([schedule("far", "mail", 9 * MINUTE), schedule("later", "mail", 9 * MINUTE + 5)]);
-    first.extend([Kind::SetTopic(limits), schedule("s0", "slow", 1_500), schedule("s1", "slow", 1_600)]);
+    first.extend([CommandKind::SetTopic(limits), schedule("s0", "slow", 1_500), schedule("s1", "slow", 1_600)]);
     let failed = |id, place| Retry { delivery: report(id, at(1_000, 1, place)), ..Retry::default() };
     let cancel = Cancel { namespace: "shop".into(), id: "gone".into(), ..Cancel::default() };
     let mark = |position: Position| (position.due.as_millis(), position.generation.number());
@@ -93,20 +94,20 @@ fn partition() -> MemoryStore {
             2_000,
             vec![
                 run(mail(Class::Normal), &[at(1_000, 1, 0), at(1_000, 1, 2)]),
-                Kind::Cancel(cancel),
-                Kind::Complete(Complete {
+                CommandKind::Cancel(cancel),
+                CommandKind::Complete(Complete {
                     delivery: report("alone", at(1_000, 1, 4)),
                     business_command: Bytes::new(),
                     output: Default::default(),
                 }),
-                Kind::Retry(Retry { retry_after_ms: 3 * MINUTE, ..failed("again", 5) }),
-                Kind::Fail(Fail { delivery: report("dead", at(1_000, 1, 6)), error: "no".into() }),
-                Kind::Release(Release { lane: slow().number(), due: released.0, generation: released.1 }),
+                CommandKind::Retry(Retry { retry_after_ms: 3 * MINUTE, ..failed("again", 5) }),
+                CommandKind::Fail(Fail { delivery: report("dead", at(1_000, 1, 6)), error: "no".into() }),
+                CommandKind::Release(Release { lane: slow().number(), due: released.0, generation: released.1 }),
             ],
         ),
         (
             3_000,
-            vec![Kind::RaiseFloor(RaiseFloor {
+            vec![CommandKind::RaiseFloor(RaiseFloor {
                 lane: mail(Class::Normal).number(),
                 due: floor.0,
                 generation: floor.1,
@@ -117,7 +118,7 @@ fn partition() -> MemoryStore {
 }
 
 /// Returns the rows after entries with these times and commands, which must be accepted.
-fn applied(level: u32, log: Vec<(u64, Vec<Kind>)>) -> MemoryStore {
+fn applied(level: u32, log: Vec<(u64, Vec<CommandKind>)>) -> MemoryStore {
     let mut store = MemoryStore::default();
     let mut machine = Machine::new(NoDomain);
     for (number, (time, commands)) in log.into_iter().enumerate() {
@@ -160,17 +161,17 @@ fn a_partition_with_rows_of_every_kind_has_no_problem() {
         keys::META,
         keys::TOPIC_NAME,
         keys::TOPIC,
-        keys::LANE,
+        keys::LANE_MARKS,
         keys::TRIGGER,
         keys::ID,
         keys::RUN,
         keys::FIRE_RECORD,
-        keys::RELEASE,
+        keys::RELEASED_RANGE,
         keys::MINUTE_COUNT,
         keys::UNFINISHED_COUNT,
         keys::EXPIRY,
-        keys::HISTORY,
-        keys::COMPLETIONS,
+        keys::INDIVIDUALLY_ENDED_INDEX,
+        keys::COMPLETION_COUNT,
     ];
     assert_eq!(tags, all.into(), "the test means every kind");
     let summary = check_rows(&store, &mut |_| ()).unwrap();
@@ -188,14 +189,15 @@ fn missing_rows_are_reported() {
         // No other row can confirm these: releases, old fire records, and the counter of the watermark's minute.
         let now = keys::fire_record(Timestamp::from_millis(3_000));
         let lost_for_good = match key[0] {
-            keys::RELEASE => true,
+            keys::RELEASED_RANGE => true,
             keys::FIRE_RECORD => key[..] != now,
             keys::MINUTE_COUNT => keys::minute_counter_fields(key).is_some_and(|(minute, _)| minute == Timestamp::MIN),
             _ => false,
         };
         // Initial marks and a zero counter are equivalent to an absent row.
-        let says_nothing = (key[0] == keys::LANE && value.len() == 33 && value[1..].iter().all(|&byte| byte == 0))
-            || value[..] == encode_counter(0);
+        let says_nothing =
+            (key[0] == keys::LANE_MARKS && value.len() == 33 && value[1..].iter().all(|&byte| byte == 0))
+                || value[..] == encode_counter(0);
         if !lost_for_good && !says_nothing {
             assert!(!problems(&store).is_empty(), "without {row}");
         }
@@ -258,20 +260,23 @@ fn inconsistent_rows_are_reported() {
         (deleted(0), "triggers have not ended"),
         (deleted(1), "above the stored highest"),
         (put(&keys::namespace("shop"), ""), "namespace row cannot be read"),
-        (put(&keys::topic_name("shop", "other"), crate::record::encode_topic_number(TopicId(0))), "has another name"),
+        (
+            put(&keys::topic_number_by_name("shop", "other"), crate::record::encode_topic_id(TopicId(0))),
+            "has another name",
+        ),
         (
             put(&keys::topic(TopicId(7)), whole.rows()[&keys::topic(TopicId(1))[..]].to_vec()),
             "topic number 2 is missing",
         ),
         (marks(normal, &|marks| marks.floor = at(4_000, 3, 0)), "after the watermark"),
         (marks(normal, &|marks| marks.floor = at(1_000, 1, 2)), "lies before the floor"),
-        (marks(normal, &|marks| marks.forgotten = at(2_000, 1, 0)), "beyond the floor"),
+        (marks(normal, &|marks| marks.retention_floor = at(2_000, 1, 0)), "beyond the floor"),
         (marks(normal, &|marks| marks.floor = at(500, 1, 0)), "has no row"),
         (marks(normal, &|marks| marks.released = Some(at(1_000, 1, 0))), "neither paused nor rate-limited"),
         (marks(slow(), &|marks| marks.released = None), "paused or rate-limited"),
         (marks(slow(), &|marks| marks.released = Some(at(9_000, 1, 0))), "released mark is after the watermark"),
         (marks(mail(Class::Dead), &|marks| marks.floor = at(1, 0, 0)), "must not have a floor"),
-        (marks(mail(Class::Retry), &|marks| marks.forgotten = at(1, 0, 0)), "only a first-attempt lane"),
+        (marks(mail(Class::Retry), &|marks| marks.retention_floor = at(1, 0, 0)), "only a first-attempt lane"),
         (
             put(&keys::lane(LaneId::new(TopicId(5), Class::High)), LaneMarks::default().encode()),
             "unknown topic or lane",
@@ -283,15 +288,15 @@ fn inconsistent_rows_are_reported() {
         ),
         (
             put(
-                &keys::release(slow(), at(1_500, 1, 10)),
-                encode_release(at(1_600, 1, 0), FiringEntry { time: minute(0), index: 2 }),
+                &keys::released_range(slow(), at(1_500, 1, 10)),
+                encode_released_range(at(1_600, 1, 0), FiringEntry { time: minute(0), index: 2 }),
             ),
             "has an empty range",
         ),
         (
             put(
-                &keys::release(mail(Class::Retry), at(1_500, 1, 10)),
-                encode_release(Position::MIN, FiringEntry { time: minute(0), index: 2 }),
+                &keys::released_range(mail(Class::Retry), at(1_500, 1, 10)),
+                encode_released_range(Position::MIN, FiringEntry { time: minute(0), index: 2 }),
             ),
             "stores no releases",
         ),
@@ -320,28 +325,43 @@ fn inconsistent_rows_are_reported() {
             id_row(&whole, "dead", |record| (record.stage, record.lane) = (Stage::Live, normal)),
             "that id has the stage Live",
         ),
-        (changed_run(&|run| run.groups[0].ids[1] = "b".into()), "has another id"),
-        (changed_run(&|run| run.groups[0].ids[0] = "b".into()), "does not match"),
-        (changed_run(&|run| run.groups[0].ids[0] = "x".into()), "is missing"),
-        (changed_run(&|run| run.groups[0].places[0] = 2), "a second time"),
-        (changed_run(&|run| run.groups[0].places[0] = 5_000), "beyond the limit of an entry"),
-        (changed_run(&|run| run.groups[0].places[1] = 30), "has no row"),
-        (changed_run(&|run| run.groups[0].fired_index = 3), "after it was completed"),
-        (changed_run(&|run| run.groups[0].executor_counts[0] = 1), "has executors for 1"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].ids[1] = "b".into()), "has another id"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].ids[0] = "b".into()), "does not match"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].ids[0] = "x".into()), "is missing"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].places_in_entry[0] = 2), "a second time"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].places_in_entry[0] = 5_000), "beyond the limit of an entry"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].places_in_entry[1] = 30), "has no row"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].fired_index = 3), "after it was completed"),
+        (changed_run(&|run| run.groups_by_firing_entry[0].executor_counts[0] = 1), "has executors for 1"),
         (changed_run(&|run| run.decided_at = far), "impossible time or entry index"),
         (changed_run(&|run| run.visible_until = minute(0)), "visible until"),
         (put(&keys::run(normal, far, 1, 2), whole.rows()[&run_key[..]].to_vec()), "has not fired"),
         (
-            put(&keys::history(normal, at(77, 1, 3)), encode_history("nobody", &History::default())),
+            put(
+                &keys::individually_ended_index(normal, at(77, 1, 3)),
+                encode_ended_details("nobody", &EndedTriggerDetails::default()),
+            ),
             "neither an expiry row nor an id row",
         ),
-        (put(&keys::history(normal, at(5 * MINUTE, 1, 3)), encode_history("b", &History::default())), "a different id"),
         (
-            put(&keys::expiry(far, IdHash::of("shop", "b")), keys::history(normal, at(5 * MINUTE, 1, 3)).to_vec()),
+            put(
+                &keys::individually_ended_index(normal, at(5 * MINUTE, 1, 3)),
+                encode_ended_details("b", &EndedTriggerDetails::default()),
+            ),
             "a different id",
         ),
         (
-            put(&keys::expiry(far, IdHash::of("shop", "x")), keys::history(normal, at(1, 1, 3)).to_vec()),
+            put(
+                &keys::expiry(far, IdHash::of("shop", "b")),
+                keys::individually_ended_index(normal, at(5 * MINUTE, 1, 3)).to_vec(),
+            ),
+            "a different id",
+        ),
+        (
+            put(
+                &keys::expiry(far, IdHash::of("shop", "x")),
+                keys::individually_ended_index(normal, at(1, 1, 3)).to_vec(),
+            ),
             "a missing row",
         ),
         (put(&keys::expiry(far, IdHash::of("shop", "x")), "what"), "the key of a history row"),
@@ -352,11 +372,14 @@ fn inconsistent_rows_are_reported() {
         (counter(&keys::unfinished_counter(mail(Class::Retry)), 0), "is 0 but should be 1"),
         (counter(&keys::completions_counter(normal), 2), "is 2, but 3 completions are still stored"),
         (put(&keys::completions_counter(normal), "short"), "has 5 bytes"),
-        (counter(&keys::minute_counter(far, normal), 1), "is 1, but 2 triggers are due"),
-        (counter(&keys::minute_counter(minute(11), normal), 1), "no trigger is due"),
-        (counter(&keys::minute_counter(minute(11), normal), -1), "is negative: -1"),
-        (counter(&keys::minute_counter(minute(11), mail(Class::Dead)), 1), "a dead lane"),
-        (counter(&keys::minute_counter(Timestamp::from_millis(61_000), normal), 1), "does not start at a whole minute"),
+        (counter(&keys::due_in_minute_counter(far, normal), 1), "is 1, but 2 triggers are due"),
+        (counter(&keys::due_in_minute_counter(minute(11), normal), 1), "no trigger is due"),
+        (counter(&keys::due_in_minute_counter(minute(11), normal), -1), "is negative: -1"),
+        (counter(&keys::due_in_minute_counter(minute(11), mail(Class::Dead)), 1), "a dead lane"),
+        (
+            counter(&keys::due_in_minute_counter(Timestamp::from_millis(61_000), normal), 1),
+            "does not start at a whole minute",
+        ),
     ];
     for (number, (write, words)) in cases.into_iter().enumerate() {
         let mut store = whole.clone();

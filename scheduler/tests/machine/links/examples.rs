@@ -25,8 +25,8 @@ fn neighbours(linked: &Linked) -> (String, [u32; 4]) {
     (linked.states("dependent anyway successor"), [pending, completed, failed, cancelled])
 }
 
-fn with(if_exists: IfExists, command: Schedule) -> Kind {
-    Kind::Schedule(Schedule { if_exists: if_exists.into(), fingerprint: 2, ..command })
+fn with(if_exists: IfExists, command: Schedule) -> CommandKind {
+    CommandKind::Schedule(Schedule { if_exists: if_exists.into(), fingerprint: 2, ..command })
 }
 
 #[test]
@@ -41,7 +41,7 @@ fn a_success_lets_the_others_go_on_also_in_a_run() {
         assert_eq!(neighbours(&linked), ("Fired Fired Fired".into(), [0, 1, 0, 0]));
         assert_eq!(
             linked.dependencies("dependent"),
-            [Dependency::ended("x".into(), Outcome::Completed, output.into())]
+            [Dependency::ended("x".into(), TriggerStatus::Completed, output.into())]
         );
         assert_eq!((linked.get("x").output, linked.get("dependent").generation), (output.into(), generation));
         linked.all([new("later", after("x"))]);
@@ -53,7 +53,7 @@ fn a_success_lets_the_others_go_on_also_in_a_run() {
 fn a_retry_or_a_snooze_keeps_the_others_waiting() {
     for snooze in [false, true] {
         let mut linked = around_x(false, false);
-        linked.all([Kind::Retry(Retry {
+        linked.all([CommandKind::Retry(Retry {
             delivery: linked.report("x"),
             snooze,
             retry_after_ms: 50,
@@ -61,7 +61,7 @@ fn a_retry_or_a_snooze_keeps_the_others_waiting() {
         })]);
         linked.pass(100);
         assert_eq!(neighbours(&linked), ("Blocked Blocked Blocked".into(), [1, 0, 0, 0]));
-        assert_eq!(linked.get("successor").blocked_by.unwrap().key_holders, ["x"]);
+        assert_eq!(linked.get("successor").blocked_by.unwrap().slot_holder_ids, ["x"]);
         linked.complete("x", "");
         assert_eq!(neighbours(&linked), ("Fired Fired Fired".into(), [0, 1, 0, 0]));
     }
@@ -76,7 +76,7 @@ fn a_dead_letter_holds_only_those_that_wait_for_it_until_it_is_dropped_or_restar
             let mut linked = around_x(is_patient, is_patient);
             linked.fail("x");
             assert_eq!(neighbours(&linked), (dead.0.into(), dead.1));
-            assert_eq!(linked.dependencies("anyway")[0].outcome(), Some(Outcome::DeadLettered));
+            assert_eq!(linked.dependencies("anyway")[0].outcome(), Some(TriggerStatus::DeadLettered));
             assert!(linked.get("x").blocks_others);
             linked.all([end]);
             assert_eq!(neighbours(&linked), ("Cancelled Fired Fired".into(), [0, 0, 1, 0]));
@@ -115,7 +115,7 @@ fn a_parent_accepts_children_until_its_counts_are_final() {
     let mut linked = Linked::with([new("p", parent(false)), new("a", child_of("p")), close("p")]);
     // The counts are checked after the commands of an entry.
     linked.all([
-        Kind::Complete(Complete { delivery: linked.report("a"), ..Complete::default() }),
+        CommandKind::Complete(Complete { delivery: linked.report("a"), ..Complete::default() }),
         new("b", child_of("p")),
     ]);
     assert!(linked.get("p").blocked_by.unwrap().waits_for_children);
@@ -124,9 +124,9 @@ fn a_parent_accepts_children_until_its_counts_are_final() {
     linked.all([requeue("b")]);
     assert_eq!((linked.state("p"), linked.get("p").child_counts), ("Fired".into(), counts));
     assert_eq!(linked.refused(new("c", child_of("p"))), link_problem("p", LinkProblem::FinishedParent));
-    assert_eq!(linked.entry(vec![close("p")]), [Reply::Closed(counts)]);
+    assert_eq!(linked.entry(vec![close("p")]), [Reply::ChildrenClosed(counts)]);
     linked.complete("p", "");
-    assert_eq!(linked.entry(vec![close("p")]), [Reply::Closed(None)]);
+    assert_eq!(linked.entry(vec![close("p")]), [Reply::ChildrenClosed(None)]);
 
     // The child of the earlier parent does not count for a later one with the same id.
     linked.all([with(IfExists::Restart, super::linked("p", 0, parent(false)))]);
@@ -147,8 +147,8 @@ fn cancelling_a_parent_leaves_its_children_alone() {
 fn a_duplicate_close_does_not_close_a_later_parent() {
     let mut linked = Linked::with([new("p", parent(false))]);
     linked.pass(2 * DAY);
-    let Kind::CloseChildren(command) = close("p") else { unreachable!() };
-    let command = Kind::CloseChildren(CloseChildren { request_id: Bytes::from_static(&[1; 16]), ..command });
+    let CommandKind::CloseChildren(command) = close("p") else { unreachable!() };
+    let command = CommandKind::CloseChildren(CloseChildren { request_id: Bytes::from_static(&[1; 16]), ..command });
     linked.all([command.clone()]);
     linked.complete("p", "");
     linked.all([with(IfExists::Restart, super::linked("p", 0, parent(false))), command]);
@@ -158,7 +158,7 @@ fn a_duplicate_close_does_not_close_a_later_parent() {
 #[test]
 fn a_holder_that_has_not_fired_yields_and_keeps_its_due_time() {
     let mut linked =
-        Linked::with([Kind::Schedule(linked("x", DAY, keyed("k", 1, false))), new("y", keyed("k", 1, false))]);
+        Linked::with([CommandKind::Schedule(linked("x", DAY, keyed("k", 1, false))), new("y", keyed("k", 1, false))]);
     assert_eq!(linked.states("x y"), "Blocked Fired");
     let counted = |linked: &Linked| {
         let minutes = read::minute_counts(&linked.partition.store).unwrap();
@@ -237,12 +237,16 @@ fn a_result_outlives_the_retention_and_the_id_of_its_dependency() {
 fn the_late_policy_counts_from_the_own_due_time() {
     let x = Schedule { skip_when_later_ms: 5_000, ..linked("x", 2_000, after("a")) };
     for (blocked_ms, state) in [(3_000, "Fired"), (9_000, "DeadLettered")] {
-        let mut linked = Linked::with([plain("a"), Kind::Schedule(x.clone())]);
+        let mut linked = Linked::with([plain("a"), CommandKind::Schedule(x.clone())]);
         linked.pass(blocked_ms);
         linked.complete("a", "");
         let view = linked.get("x");
         assert_eq!((view.due.as_millis(), view.requested_due.unwrap().as_millis()), (linked.now, 2_000));
-        linked.entry(vec![Kind::SkipLate(SkipLate { namespace: NAMESPACE.into(), id: "x".into(), generation: 0 })]);
+        linked.entry(vec![CommandKind::SkipLate(SkipLate {
+            namespace: NAMESPACE.into(),
+            id: "x".into(),
+            generation: 0,
+        })]);
         assert_eq!(linked.state("x"), state);
     }
 }
@@ -264,12 +268,12 @@ fn links_and_outputs_are_ignored_below_the_fourth_level() {
         let report = report("a", scheduler::lane::Generation::new(1, 0), 1);
         let commands = vec![
             new("a", links.clone()),
-            Kind::Schedule(linked("b", DAY, links.clone())),
+            CommandKind::Schedule(linked("b", DAY, links.clone())),
             with(IfExists::Replace, linked("b", DAY, links)),
-            Kind::Complete(Complete { delivery: report, output: output.into(), ..Complete::default() }),
+            CommandKind::Complete(Complete { delivery: report, output: output.into(), ..Complete::default() }),
         ];
         let replies = partition.apply_bytes(1, entry_at_level(3, 1_000, commands)).unwrap().replies;
-        assert_eq!(partition.get("a").unwrap().state, Outcome::Completed);
+        assert_eq!(partition.get("a").unwrap().state, TriggerStatus::Completed);
         assert!(partition.apply_bytes(2, entry_at_level(3, 1_000, vec![close("b")])).is_err());
         (replies, partition.store)
     };

@@ -2,7 +2,7 @@
 
 use scheduler::keys::IdHash;
 use scheduler::read;
-use scheduler::record::links::{self, Parent};
+use scheduler::record::links::{self, ParentRow};
 use scheduler::store::Write;
 
 use super::*;
@@ -55,7 +55,7 @@ fn only_dependents_that_still_wait_count_towards_the_limit() {
 fn a_parent_has_at_most_a_million_children() {
     let mut linked = Linked::with([new("p", parent(false))]);
     let (store, key) = (&mut linked.partition.store, keys::parent_row(IdHash::of(NAMESPACE, "p")).to_vec());
-    let mut row: Parent = links::get(store, &key).unwrap().unwrap();
+    let mut row: ParentRow = links::get(store, &key).unwrap().unwrap();
     (row.counts.completed, row.counts.failed, row.counts.cancelled) = (999_997, 1, 1);
     store.write(vec![Write::Put { key, value: links::encode(&row) }]);
     linked.all([new("last", child_of("p"))]);
@@ -80,7 +80,7 @@ fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
     let waits = || after("a b c never");
     let mut linked = Linked::with([plain("a"), plain("b"), plain("c"), plain("never"), new("x", waits())]);
     let too_large = Complete { delivery: linked.report("a"), output: vec![7; MAX + 1].into(), ..Complete::default() };
-    assert_eq!(invalid_field(linked.refused(Kind::Complete(too_large))), "output");
+    assert_eq!(invalid_field(linked.refused(CommandKind::Complete(too_large))), "output");
     // The payload has 5 bytes. The outputs of `b` and `c` fill the rest exactly.
     linked.complete("c", "1");
     linked.complete("a", sealed(MAX));
@@ -93,18 +93,18 @@ fn outputs_that_do_not_fit_beside_the_payload_are_omitted() {
     );
     let larger =
         Schedule { payload: "hello!".into(), if_exists: IfExists::Replace.into(), ..super::linked("x", 0, waits()) };
-    linked.all([Kind::Schedule(larger)]);
+    linked.all([CommandKind::Schedule(larger)]);
     assert_eq!(omitted(&linked, "x"), [true, false, true, true]);
 }
 
 /// Applies empty entries while moves are owed, each after a restart. Returns their number.
 fn finish(store: MemoryStore) -> (Partition, usize) {
     let (mut partition, mut entries) = (Partition::of(store), 0);
-    while read::meta(&partition.store).unwrap().follow_ups_end > 0 {
+    while read::meta(&partition.store).unwrap().stored_follow_ups_end > 0 {
         assert_verified(&partition.store);
         let (index, time) = (partition.machine.applied_index() + 1, partition.machine.watermark().as_millis());
         let owed = partition.apply_bytes(index, entry(time, Vec::new())).unwrap().has_unfinished_work;
-        assert_eq!(owed, read::meta(&partition.store).unwrap().follow_ups_end > 0);
+        assert_eq!(owed, read::meta(&partition.store).unwrap().stored_follow_ups_end > 0);
         (partition, entries) = (Partition::of(partition.store), entries + 1);
     }
     assert_verified(&partition.store);
@@ -150,16 +150,21 @@ fn commands_do_not_pass_stored_follow_ups() {
     linked.all([new("{p}", parent(false))]);
     let firsts: Vec<_> = (0..KEYS).map(|key| linked.get(&format!("{{{key}}}first"))).collect();
     let positions: Vec<_> = firsts.iter().map(|view| view.position).collect();
-    let fail = Kind::Fail(Fail { delivery: linked.report("{d}a"), error: "no".into() });
+    let fail = CommandKind::Fail(Fail { delivery: linked.report("{d}a"), error: "no".into() });
     linked.entry(vec![run(firsts[0].lane.number(), &positions), fail, close("{p}")]);
     assert_eq!(linked.states("{1023}second {1024}second {d}c {p}"), "Scheduled Blocked Blocked Blocked");
     for child in split::divide(&linked.partition.store) {
-        assert!(read::meta(&child).unwrap().follow_ups_end > 0);
+        assert!(read::meta(&child).unwrap().stored_follow_ups_end > 0);
         finish(child);
     }
 
     let restart = Schedule { if_exists: IfExists::Restart.into(), ..schedule("{d}a", 0) };
-    linked.all([of_key("third", 1_099), cancel("{1098}second"), Kind::Schedule(restart), new("{p}1", child_of("{p}"))]);
+    linked.all([
+        of_key("third", 1_099),
+        cancel("{1098}second"),
+        CommandKind::Schedule(restart),
+        new("{p}1", child_of("{p}")),
+    ]);
     assert_eq!(linked.states("{1099}second {1099}third {p}"), "Fired Blocked Blocked");
     assert_eq!(linked.states("{d}a {d}b {d}c"), "Fired Cancelled Fired");
 }
@@ -167,7 +172,7 @@ fn commands_do_not_pass_stored_follow_ups() {
 #[test]
 fn an_entry_moves_a_bounded_number_of_bytes() {
     let large = |id: String, key: usize| {
-        Kind::Schedule(Schedule {
+        CommandKind::Schedule(Schedule {
             payload: vec![7; 64 << 10].into(),
             ..linked(&id, 0, keyed(&key.to_string(), 1, false))
         })

@@ -13,7 +13,7 @@ use scheduler::memory::MemoryStore;
 use scheduler::read::{ListQuery, TriggerView};
 use scheduler::record::default_topic_settings;
 use scheduler::record::links::Dependency;
-use scheduler::reply::{LinkProblem, Outcome, Refusal, Reply};
+use scheduler::reply::{LinkProblem, Refusal, Reply, TriggerStatus};
 use scheduler::verify;
 
 use crate::machine::harness::*;
@@ -25,13 +25,13 @@ struct Linked {
 }
 
 impl Linked {
-    fn with(commands: impl IntoIterator<Item = Kind>) -> Linked {
+    fn with(commands: impl IntoIterator<Item = CommandKind>) -> Linked {
         let mut linked = Linked { partition: Partition::default(), now: 1_000 };
         linked.all(commands);
         linked
     }
 
-    fn entry(&mut self, commands: Vec<Kind>) -> Vec<Reply> {
+    fn entry(&mut self, commands: Vec<CommandKind>) -> Vec<Reply> {
         self.now += 1;
         let replies = self.partition.at(self.now, commands);
         assert_verified(&self.partition.store);
@@ -39,7 +39,7 @@ impl Linked {
     }
 
     /// Applies commands that must be accepted, and then an entry that fires the triggers that they have unblocked.
-    fn all(&mut self, commands: impl IntoIterator<Item = Kind>) {
+    fn all(&mut self, commands: impl IntoIterator<Item = CommandKind>) {
         let replies = self.entry(commands.into_iter().collect());
         assert_eq!(replies.iter().find(|reply| matches!(reply, Reply::Refused(_) | Reply::Superseded)), None);
         self.entry(Vec::new());
@@ -51,7 +51,7 @@ impl Linked {
     }
 
     /// Returns the rejection of a command, which must change no row of a trigger or a link.
-    fn refused(&mut self, command: Kind) -> Refusal {
+    fn refused(&mut self, command: CommandKind) -> Refusal {
         let rows = |store: &MemoryStore| {
             let mut store = store.clone();
             store.retain(|key, _| ![keys::META, keys::FIRE_RECORD].contains(&key[0]));
@@ -87,7 +87,7 @@ impl Linked {
     }
 
     fn complete(&mut self, id: &str, output: impl Into<Bytes>) {
-        self.all([Kind::Complete(Complete {
+        self.all([CommandKind::Complete(Complete {
             delivery: self.report(id),
             output: output.into(),
             ..Complete::default()
@@ -95,7 +95,7 @@ impl Linked {
     }
 
     fn fail(&mut self, id: &str) {
-        self.all([Kind::Fail(Fail { delivery: self.report(id), error: "no".into() })]);
+        self.all([CommandKind::Fail(Fail { delivery: self.report(id), error: "no".into() })]);
     }
 }
 
@@ -126,11 +126,11 @@ fn linked(id: &str, due: u64, links: Links) -> Schedule {
 }
 
 /// Schedules a trigger that is due at once.
-fn new(id: &str, links: Links) -> Kind {
-    Kind::Schedule(linked(id, 0, links))
+fn new(id: &str, links: Links) -> CommandKind {
+    CommandKind::Schedule(linked(id, 0, links))
 }
 
-fn plain(id: &str) -> Kind {
+fn plain(id: &str) -> CommandKind {
     new(id, Links::default())
 }
 
@@ -143,7 +143,7 @@ fn after_any_end(ids: &str) -> Links {
 }
 
 fn parent(wait_for_dead_letters: bool) -> Links {
-    Links { children: Some(Children { wait_for_dead_letters }), ..Links::default() }
+    Links { children: Some(ParentOptions { wait_for_dead_letters }), ..Links::default() }
 }
 
 fn child_of(parent: &str) -> Links {
@@ -154,45 +154,50 @@ fn keyed(key: &str, limit: u32, strict: bool) -> Links {
     Links { concurrency: Some(Concurrency { key: key.into(), limit, strict }), ..Links::default() }
 }
 
-fn close(id: &str) -> Kind {
-    Kind::CloseChildren(CloseChildren { namespace: NAMESPACE.into(), id: id.into(), ..CloseChildren::default() })
+fn close(id: &str) -> CommandKind {
+    CommandKind::CloseChildren(CloseChildren { namespace: NAMESPACE.into(), id: id.into(), ..CloseChildren::default() })
 }
 
-fn abort(id: &str) -> Kind {
-    Kind::Abort(Abort { namespace: NAMESPACE.into(), id: id.into(), ..Abort::default() })
+fn abort(id: &str) -> CommandKind {
+    CommandKind::Abort(Abort { namespace: NAMESPACE.into(), id: id.into(), ..Abort::default() })
 }
 
-fn requeue(id: &str) -> Kind {
-    Kind::Requeue(Requeue { namespace: NAMESPACE.into(), id: id.into(), ..Requeue::default() })
+fn requeue(id: &str) -> CommandKind {
+    CommandKind::Requeue(Requeue { namespace: NAMESPACE.into(), id: id.into(), ..Requeue::default() })
 }
 
-fn drop_dead(id: &str) -> Kind {
-    Kind::Drop(Drop { namespace: NAMESPACE.into(), id: id.into(), ..Drop::default() })
+fn drop_dead(id: &str) -> CommandKind {
+    CommandKind::Drop(Drop { namespace: NAMESPACE.into(), id: id.into(), ..Drop::default() })
 }
 
-fn run_now(id: &str) -> Kind {
-    Kind::RunNow(RunNow { namespace: NAMESPACE.into(), id: id.into(), ..RunNow::default() })
+fn run_now(id: &str) -> CommandKind {
+    CommandKind::RunNow(RunNow { namespace: NAMESPACE.into(), id: id.into(), ..RunNow::default() })
 }
 
-fn reschedule(id: &str, due: u64) -> Kind {
+fn reschedule(id: &str, due: u64) -> CommandKind {
     let (namespace, id, when) = (NAMESPACE.into(), id.into(), Some(When::At(due)));
-    Kind::Reschedule(Reschedule { namespace, id, when, ..Reschedule::default() })
+    CommandKind::Reschedule(Reschedule { namespace, id, when, ..Reschedule::default() })
 }
 
-fn shift(id: &str, due: u64) -> Kind {
+fn shift(id: &str, due: u64) -> CommandKind {
     let (namespace, id, when) = (NAMESPACE.into(), id.into(), Some(When::At(due)));
-    Kind::Reschedule(Reschedule { namespace, id, when, is_bulk_shift: true, ..Reschedule::default() })
+    CommandKind::Reschedule(Reschedule { namespace, id, when, is_bulk_shift: true, ..Reschedule::default() })
 }
 
-fn skip(id: &str) -> Kind {
-    Kind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation: 0 })
+fn skip(id: &str) -> CommandKind {
+    CommandKind::Skip(Skip { namespace: NAMESPACE.into(), id: id.into(), generation: 0 })
 }
 
-fn set_topic(topic: &str, version: u64, settings: TopicSettings) -> Kind {
-    Kind::SetTopic(SetTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, settings: Some(settings) })
+fn set_topic(topic: &str, version: u64, settings: TopicSettings) -> CommandKind {
+    CommandKind::SetTopic(SetTopic {
+        namespace: NAMESPACE.into(),
+        topic: topic.into(),
+        version,
+        settings: Some(settings),
+    })
 }
 
-fn pause(version: u64, paused: bool) -> Kind {
+fn pause(version: u64, paused: bool) -> CommandKind {
     set_topic("mail", version, TopicSettings { paused, ..default_topic_settings() })
 }
 

@@ -20,7 +20,7 @@ pub enum State {
     /// With the time of the next attempt, or `None` once that has fired.
     Retrying(Option<u64>),
     Dead,
-    Ended(Outcome, u64),
+    Ended(TriggerStatus, u64),
 }
 
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ pub struct Topic {
 #[derive(Clone)]
 struct News {
     job: usize,
-    outcome: Outcome,
+    outcome: TriggerStatus,
     is_final: bool,
 }
 
@@ -133,7 +133,7 @@ impl Model {
             None | Some((_, State::Ended(..), IfExists::Restart)) => {}
             Some((old, State::Dead, IfExists::Restart)) => {
                 slot_holder = Some(self.jobs[old].clone()).filter(|old| old.in_key);
-                self.end(old, Outcome::DeadLettered);
+                self.end(old, TriggerStatus::DeadLettered);
             }
             Some((old, State::Blocked | State::Scheduled, IfExists::Replace | IfExists::Restart)) => {
                 let without_limit = |mut links: Links| {
@@ -202,8 +202,8 @@ impl Model {
         let ignores = links.ignore_failed_dependencies;
         let ended = |outcome| Dependency::ended(job.id.clone(), outcome, job.output.clone());
         match job.state {
-            State::Ended(outcome, _) => (outcome == Outcome::Completed || ignores).then(|| ended(outcome)),
-            State::Dead if ignores => Some(ended(Outcome::DeadLettered)),
+            State::Ended(outcome, _) => (outcome == TriggerStatus::Completed || ignores).then(|| ended(outcome)),
+            State::Dead if ignores => Some(ended(TriggerStatus::DeadLettered)),
             _ => (parent.is_none() || job.parent == parent).then(|| Dependency::awaited(job.id.clone())),
         }
     }
@@ -293,10 +293,10 @@ impl Model {
         if !self.jobs[at].key().is_some_and(|key| key.strict) {
             self.leave_key(at);
         }
-        self.news.push_back(News { job: at, outcome: Outcome::DeadLettered, is_final: false });
+        self.news.push_back(News { job: at, outcome: TriggerStatus::DeadLettered, is_final: false });
     }
 
-    pub fn end(&mut self, at: usize, outcome: Outcome) {
+    pub fn end(&mut self, at: usize, outcome: TriggerStatus) {
         self.jobs[at].state = State::Ended(outcome, self.now);
         self.leave_key(at);
         self.news.push_back(News { job: at, outcome, is_final: true });
@@ -317,13 +317,13 @@ impl Model {
                 let job = &mut self.jobs[at];
                 let awaited = job.dependencies.iter_mut().find(|(other, result)| *other == from && result.is_awaited());
                 let (Some((_, result)), State::Blocked) = (awaited, job.state) else { continue };
-                if outcome == Outcome::Completed || job.links.ignore_failed_dependencies {
+                if outcome == TriggerStatus::Completed || job.links.ignore_failed_dependencies {
                     let output = if is_final { output.clone() } else { Bytes::new() };
                     *result = Dependency::ended(id.clone(), outcome, output);
                     self.go_on(at, self.now + 1);
                 } else if is_final {
                     job.cancelled_by = Some(id.clone());
-                    self.end(at, Outcome::Cancelled);
+                    self.end(at, TriggerStatus::Cancelled);
                 }
             }
         }
@@ -352,8 +352,8 @@ impl Model {
         let mut counts = ChildCounts { closed: parent.closed, ..ChildCounts::default() };
         for child in self.jobs.iter().filter(|job| job.parent == Some(at)) {
             match child.state {
-                State::Ended(Outcome::Completed, _) => counts.completed += 1,
-                State::Ended(Outcome::DeadLettered, _) => counts.failed += 1,
+                State::Ended(TriggerStatus::Completed, _) => counts.completed += 1,
+                State::Ended(TriggerStatus::DeadLettered, _) => counts.failed += 1,
                 State::Ended(..) => counts.cancelled += 1,
                 State::Dead if !waits => counts.failed += 1,
                 _ => counts.pending += 1,
@@ -370,7 +370,7 @@ impl Model {
         Some(Obstacles {
             dependencies: awaited.map(|(_, result)| result.id.clone()).collect(),
             waits_for_children: job.awaits_children(),
-            key_holders: holders.map(|holder| holder.id.clone()).collect(),
+            slot_holder_ids: holders.map(|holder| holder.id.clone()).collect(),
         })
     }
 

@@ -108,12 +108,12 @@ impl World {
     }
 
     /// Returns a command that may be an operation of a Transact, with its id and whether the model has accepted it.
-    fn operation(&mut self, tag: &str) -> (String, Kind, bool) {
+    fn operation(&mut self, tag: &str) -> (String, CommandKind, bool) {
         let (id, due, generation) = (self.any_id(tag), self.due(), self.generation());
         let found = self.model.find(&id);
         let unfired = found.filter(|at| self.model.jobs[*at].is_unfired());
         let (kind, accepted) = match self.below(8) {
-            0 if found.is_some() => (cancel(&id), unfired.map(|at| self.model.end(at, Outcome::Cancelled))),
+            0 if found.is_some() => (cancel(&id), unfired.map(|at| self.model.end(at, TriggerStatus::Cancelled))),
             1 if found.is_some() => {
                 (run_now(&id), unfired.map(|at| self.model.move_to(at, self.model.now, generation)))
             }
@@ -140,7 +140,7 @@ impl World {
                     ..base
                 };
                 let accepted = self.model.schedule(&command, topic, generation);
-                (Kind::Schedule(command), accepted)
+                (CommandKind::Schedule(command), accepted)
             }
         };
         self.model.fire(None);
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// Returns one operation, or a Transact of several, and whether the model has accepted it.
-    fn change(&mut self) -> (Kind, bool) {
+    fn change(&mut self) -> (CommandKind, bool) {
         let (tag, before, place) = (TAGS[self.below(4) / 3], self.model.clone(), self.place);
         let (mut ids, mut kinds, mut accepted) = (BTreeSet::new(), Vec::new(), true);
         for number in 0..[1, 1, 1, 2, 3][self.below(5)] {
@@ -160,7 +160,7 @@ impl World {
                 break;
             }
         }
-        (if kinds.len() == 1 { kinds.remove(0) } else { Kind::Transact(transact(kinds)) }, accepted)
+        (if kinds.len() == 1 { kinds.remove(0) } else { CommandKind::Transact(transact(kinds)) }, accepted)
     }
 
     /// Sends a waiting job and those that it names again, in one batch with RESTART.
@@ -177,7 +177,7 @@ impl World {
             if is_accepted {
                 world.model = changed;
             }
-            Some((Kind::Schedule(command), is_accepted))
+            Some((CommandKind::Schedule(command), is_accepted))
         });
     }
 
@@ -186,7 +186,8 @@ impl World {
         let is_pending = |job: &Job| !job.has_ended() && job.state != State::Dead;
         let Some((_, sample)) = self.pick(is_pending) else { return };
         let range = sample.requested_due..sample.requested_due + 1 + self.below(3) as u64;
-        let mut query = ListQuery { states: vec![Outcome::Scheduled, Outcome::Fired], ..ListQuery::default() };
+        let mut query =
+            ListQuery { states: vec![TriggerStatus::Scheduled, TriggerStatus::Fired], ..ListQuery::default() };
         if self.defect != Some(Defect::FilterByDue) {
             query.due_from = Some(Timestamp::from_millis(range.start));
             query.due_to = Some(Timestamp::from_millis(range.end));
@@ -203,7 +204,7 @@ impl World {
             let at = world.model.find(id)?;
             let is_unfired = world.model.jobs[at].is_unfired();
             if aborts {
-                world.model.end(at, if is_unfired { Outcome::Cancelled } else { Outcome::Aborted });
+                world.model.end(at, if is_unfired { TriggerStatus::Cancelled } else { TriggerStatus::Aborted });
                 return Some((abort(id), true));
             } else if is_unfired {
                 world.model.shift_to(at, due, world.generation());
@@ -222,16 +223,16 @@ impl World {
             .map(|report| DeliveryRef { token: token(self.next()), ..report })
     }
 
-    fn complete(&mut self) -> Option<Kind> {
+    fn complete(&mut self) -> Option<CommandKind> {
         let (at, job) = self.pick(|job| matches!(job.state, State::Fired | State::Retrying(_)))?;
         let output = Bytes::from(self.next().to_string());
         self.model.jobs[at].output = output.clone();
-        self.model.end(at, Outcome::Completed);
-        Some(Kind::Complete(Complete { delivery: self.report(&job), output, ..Complete::default() }))
+        self.model.end(at, TriggerStatus::Completed);
+        Some(CommandKind::Complete(Complete { delivery: self.report(&job), output, ..Complete::default() }))
     }
 
     /// Returns a run that also has positions that must not count, because they have ended or have not fired.
-    fn complete_run(&mut self) -> Option<Kind> {
+    fn complete_run(&mut self) -> Option<CommandKind> {
         let (first, Job { topic, priority, .. }) = self.pick(|job| job.state == State::Fired)?;
         let mut items = Vec::new();
         for (number, job) in self.model.jobs.clone().iter().enumerate() {
@@ -242,13 +243,13 @@ impl World {
         items.sort();
         for (_, number) in &items {
             if self.model.jobs[*number].state == State::Fired {
-                self.model.end(*number, Outcome::Completed);
+                self.model.end(*number, TriggerStatus::Completed);
             }
         }
         Some(run(lane(topic, priority), &items.iter().map(|item| item.0).collect::<Vec<_>>()))
     }
 
-    fn fail(&mut self) -> Option<Kind> {
+    fn fail(&mut self) -> Option<CommandKind> {
         let (at, job) = self.pick(|job| matches!(job.state, State::Fired | State::Retrying(None)))?;
         let (report, is_permanent, snooze) = (self.report(&job), self.one_in(2), self.one_in(3));
         self.model.jobs[at].failed += u32::from(!snooze);
@@ -258,22 +259,22 @@ impl World {
             self.model.jobs[at].state = State::Retrying(Some(self.model.now + 2));
         }
         Some(match is_permanent {
-            true => Kind::Fail(Fail { delivery: report, error: "no".into() }),
-            false => Kind::Retry(Retry { delivery: report, snooze, retry_after_ms: 2, ..Retry::default() }),
+            true => CommandKind::Fail(Fail { delivery: report, error: "no".into() }),
+            false => CommandKind::Retry(Retry { delivery: report, snooze, retry_after_ms: 2, ..Retry::default() }),
         })
     }
 
-    fn resolve_dead_letter(&mut self, requeues: bool) -> Option<Kind> {
+    fn resolve_dead_letter(&mut self, requeues: bool) -> Option<CommandKind> {
         let (at, job) = self.pick(|job| job.state == State::Dead)?;
         if requeues {
             self.model.requeue(at, self.generation());
             return Some(requeue(&job.id));
         }
-        self.model.end(at, Outcome::DeadLettered);
+        self.model.end(at, TriggerStatus::DeadLettered);
         Some(drop_dead(&job.id))
     }
 
-    fn set_topic(&mut self, topic: usize, paused: bool, limited: bool) -> Kind {
+    fn set_topic(&mut self, topic: usize, paused: bool, limited: bool) -> CommandKind {
         self.model.topics[topic] = model::Topic { paused, limited };
         let mut settings = TopicSettings { paused, retention_ms: RETENTION_MS, ..default_topic_settings() };
         settings.rate_milli_per_second = if limited { 1_000 } else { 0 };
@@ -282,12 +283,12 @@ impl World {
     }
 
     /// Returns a command of the leader for one lane: a release if it is rate-limited, or else the highest floor.
-    fn lead(&mut self) -> Option<Kind> {
+    fn lead(&mut self) -> Option<CommandKind> {
         let (topic, priority, now) = (self.below(2), self.below(2) as u32, self.model.now);
         let (lane, held) = (lane(topic, priority), Some(self.model.topics[topic]).filter(|it| !it.paused)?);
         if held.limited {
             self.model.fire(Some((topic, priority)));
-            return Some(Kind::Release(Release { lane, due: now, generation: u64::MAX }));
+            return Some(CommandKind::Release(Release { lane, due: now, generation: u64::MAX }));
         }
         let fired = self
             .model
@@ -295,11 +296,15 @@ impl World {
             .iter()
             .filter(|job| (job.topic, job.priority, job.state) == (topic, priority, State::Fired));
         let floor = fired.map(|job| at(job.due, job.generation)).fold(at(now, Position::MIN.generation), Position::min);
-        Some(Kind::RaiseFloor(RaiseFloor { lane, due: floor.due.as_millis(), generation: floor.generation.number() }))
+        Some(CommandKind::RaiseFloor(RaiseFloor {
+            lane,
+            due: floor.due.as_millis(),
+            generation: floor.generation.number(),
+        }))
     }
 
     /// Applies a random command to the model. Returns it, and whether it must be accepted.
-    fn command(&mut self) -> Option<(Kind, bool)> {
+    fn command(&mut self) -> Option<(CommandKind, bool)> {
         let kind = match self.below(32) {
             0..=13 => return Some(self.change()),
             14..=15 => self.complete()?,
@@ -308,7 +313,7 @@ impl World {
             choice @ 22..=24 => self.resolve_dead_letter(choice < 24)?,
             25 => {
                 let (at, job) = self.pick(|job| !job.has_ended() && job.state != State::Dead)?;
-                self.model.end(at, if job.is_unfired() { Outcome::Cancelled } else { Outcome::Aborted });
+                self.model.end(at, if job.is_unfired() { TriggerStatus::Cancelled } else { TriggerStatus::Aborted });
                 abort(&job.id)
             }
             26..=27 => {
@@ -335,7 +340,7 @@ impl World {
     }
 
     /// Applies an entry `ms` later. Each call of `command` may add one command.
-    fn entry(&mut self, ms: u64, calls: usize, command: impl Fn(&mut World, usize) -> Option<(Kind, bool)>) {
+    fn entry(&mut self, ms: u64, calls: usize, command: impl Fn(&mut World, usize) -> Option<(CommandKind, bool)>) {
         (self.model.now, self.place) = (self.model.now + ms, 0);
         self.model.fire(None);
         let (mut kinds, mut expected) = (Vec::new(), Vec::new());
@@ -382,14 +387,21 @@ impl World {
         }
         let job = &self.model.jobs[at];
         let state = match job.state {
-            State::Blocked | State::Scheduled => Outcome::Scheduled,
-            State::Fired => Outcome::Fired,
-            State::Retrying(_) => Outcome::Retrying,
-            State::Dead => Outcome::DeadLettered,
+            State::Blocked | State::Scheduled => TriggerStatus::Scheduled,
+            State::Fired => TriggerStatus::Fired,
+            State::Retrying(_) => TriggerStatus::Retrying,
+            State::Dead => TriggerStatus::DeadLettered,
             State::Ended(outcome, _) => outcome,
         };
         assert_eq!(
-            (view.state, view.generation, view.due.as_millis(), view.class as u32, &view.topic[..], &view.output),
+            (
+                view.state,
+                view.generation,
+                view.due.as_millis(),
+                view.first_attempt_class as u32,
+                &view.topic[..],
+                &view.output
+            ),
             (state, job.generation, job.due, job.priority, TOPICS[job.topic], &job.output),
             "{context}: {job:#?}"
         );
@@ -472,7 +484,7 @@ fn the_machine_links_like_the_model() {
 fn the_comparison_finds_the_injected_bugs() {
     use Bug::*;
     let bugs = [WaitsForOneDependency, FinishesParentEarly, FreesSlotOnRetry, KeepsLaterHolder, ForgetsSuccessor];
-    for bug in bugs.into_iter().filter(|_| injected_bugs::AVAILABLE) {
+    for bug in bugs.into_iter().filter(|_| injected_bugs::ARE_COMPILED_IN) {
         injected_bugs::set_enabled(Some(bug));
         let is_found = (0..64).any(|seed| std::panic::catch_unwind(|| run_seed(seed)).is_err());
         injected_bugs::set_enabled(None);
@@ -487,7 +499,7 @@ fn repair(defect: Option<Defect>) {
     let steps = [schedule("{a}0", 1_000), linked("{a}1", 1_000, after("{a}0"))];
     world.entry(0, 2, |world, step| {
         world.model.schedule(&steps[step], 0, world.generation())?;
-        Some((Kind::Schedule(steps[step].clone()), true))
+        Some((CommandKind::Schedule(steps[step].clone()), true))
     });
     while world.model.jobs[0].state != State::Dead {
         world.entry(5, 1, |world, _| Some((world.fail()?, true)));

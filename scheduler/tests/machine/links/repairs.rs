@@ -4,19 +4,19 @@ use super::*;
 
 const DAY: u64 = 86_400_000;
 
-fn restart(id: &str, links: Links) -> Kind {
-    Kind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..linked(id, 0, links) })
+fn restart(id: &str, links: Links) -> CommandKind {
+    CommandKind::Schedule(Schedule { if_exists: IfExists::Restart.into(), ..linked(id, 0, links) })
 }
 
-fn tomorrow(id: &str, links: Links) -> Kind {
-    Kind::Schedule(linked(id, DAY, links))
+fn tomorrow(id: &str, links: Links) -> CommandKind {
+    CommandKind::Schedule(linked(id, DAY, links))
 }
 
 #[test]
 fn a_batch_and_a_transaction_end_like_their_calls_one_by_one() {
     let calls = vec![restart("charge", Links::default()), restart("ship", after("charge"))];
     let singly = calls.iter().map(|call| vec![call.clone()]).collect();
-    for entries in [singly, vec![calls.clone()], vec![vec![Kind::Transact(transact(calls))]]] {
+    for entries in [singly, vec![calls.clone()], vec![vec![CommandKind::Transact(transact(calls))]]] {
         let mut linked = Linked::with([plain("charge"), new("ship", after("charge")), new("mail", after("ship"))]);
         linked.fail("charge");
         entries.into_iter().for_each(|commands| linked.all(commands));
@@ -103,7 +103,7 @@ fn a_parent_lists_its_ended_children_but_not_those_of_its_predecessor() {
         let labels = vec![Label { key: "parent".into(), value: "p".into() }];
         list(&linked.partition, ListQuery { states, labels, ..ListQuery::default() })
     };
-    assert_eq!(children(&linked, vec![Outcome::Completed]), ["a", "b"]);
+    assert_eq!(children(&linked, vec![TriggerStatus::Completed]), ["a", "b"]);
     assert_eq!(children(&linked, Vec::new()), ["a", "b", "c"]);
 
     linked.pass(1);

@@ -17,11 +17,11 @@ impl Model {
         Some(campaign)
     }
 
-    pub(super) fn end_in_campaign(&mut self, trigger: &Trigger, outcome: Outcome) {
+    pub(super) fn end_in_campaign(&mut self, trigger: &Trigger, outcome: TriggerStatus) {
         let Some(campaign) = self.campaign(trigger) else { return };
         match outcome {
-            Outcome::Completed => campaign.completed += 1,
-            Outcome::DeadLettered => campaign.dropped += 1,
+            TriggerStatus::Completed => campaign.completed += 1,
+            TriggerStatus::DeadLettered => campaign.dropped_dead_letters += 1,
             _ => campaign.cancelled += 1,
         }
     }
@@ -36,7 +36,7 @@ impl Model {
                 campaign.visible_until.get_or_insert(self.now + self.topics[*topic].1.settings.retention_ms);
             }
         }
-        self.campaigns.retain(|_, it| it.waiting + it.dead + it.completed + it.dropped + it.cancelled > 0);
+        self.campaigns.retain(|_, it| it.waiting + it.dead + it.completed + it.dropped_dead_letters + it.cancelled > 0);
     }
 
     /// Returns the campaigns by the names of their topics.

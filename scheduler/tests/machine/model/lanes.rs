@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use scheduler::command::*;
 use scheduler::lane::{Class, Generation, Position};
-use scheduler::reply::{Outcome, Refusal, Reply};
+use scheduler::reply::{Refusal, Reply, TriggerStatus};
 
 use super::{Answer, Model, State, Trigger, default_settings, invalid, ms};
 
@@ -44,14 +44,14 @@ impl Model {
             match trigger {
                 Some((id, trigger)) if matches!(trigger.state, State::Fired(_)) => {
                     let first = command.token.unwrap();
-                    let token = Some(Token { counter: first.counter + item as u64, ..first });
+                    let token = Some(FencingToken { counter: first.counter + item as u64, ..first });
                     let report = DeliveryRef {
                         token,
                         attempt: 1,
                         executor: command.executors[0].clone(),
                         ..DeliveryRef::default()
                     };
-                    self.end(&id, trigger, Outcome::Completed, Some(&report))?;
+                    self.end(&id, trigger, TriggerStatus::Completed, Some(&report))?;
                 }
                 _ => rejected.push(position),
             }

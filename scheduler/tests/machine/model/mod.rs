@@ -10,7 +10,7 @@ use scheduler::command::*;
 use scheduler::lane::{Class, Generation, Position};
 use scheduler::machine::retry;
 use scheduler::record::campaign::Campaign;
-use scheduler::reply::{FiringEntry, Outcome, Receipt, Refusal, Reply};
+use scheduler::reply::{FiringEntry, Receipt, Refusal, Reply, TriggerStatus};
 use scheduler::time::Timestamp;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -115,7 +115,7 @@ impl Trigger {
             generation: self.generation,
             due: ms(self.due),
             fired: None,
-            outcome: Outcome::Scheduled,
+            outcome: TriggerStatus::Scheduled,
             decided_at: ms(self.version_at),
             executor: String::new(),
             attempt: 0,
@@ -126,7 +126,7 @@ impl Trigger {
             State::Fired(fired) => Receipt {
                 log_index: fired.index,
                 fired: Some(*fired),
-                outcome: Outcome::Fired,
+                outcome: TriggerStatus::Fired,
                 decided_at: fired.time,
                 ..scheduled
             },
@@ -153,7 +153,7 @@ impl Trigger {
 
 impl Model {
     /// Applies an entry.
-    pub fn entry(&mut self, time: u64, commands: &[Kind]) -> Vec<Reply> {
+    pub fn entry(&mut self, time: u64, commands: &[CommandKind]) -> Vec<Reply> {
         self.now = time;
         self.index += 1;
         self.campaigns.retain(|_, campaign| campaign.visible_until.is_none_or(|until| until > time));
@@ -220,40 +220,40 @@ impl Model {
         Ok(due.max(self.now))
     }
 
-    fn command(&mut self, command: &Kind, generation: Generation) -> Answer {
+    fn command(&mut self, command: &CommandKind, generation: Generation) -> Answer {
         match command {
-            Kind::Schedule(command) => self.schedule(command, generation),
-            Kind::Cancel(command) => {
+            CommandKind::Schedule(command) => self.schedule(command, generation),
+            CommandKind::Cancel(command) => {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
-                self.end(&command.id, trigger, Outcome::Cancelled, None).map(Reply::Ended)
+                self.end(&command.id, trigger, TriggerStatus::Cancelled, None).map(Reply::Ended)
             }
-            Kind::Reschedule(command) => {
+            CommandKind::Reschedule(command) => {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
                 let due = self.due(command.when)?;
                 self.version(&command.id, trigger, due, generation)
             }
-            Kind::RunNow(command) => {
+            CommandKind::RunNow(command) => {
                 let trigger = self.unfired(&command.id, command.expected_generation)?;
                 self.version(&command.id, trigger, self.now, generation)
             }
-            Kind::Complete(command) => self.complete(command.delivery.as_ref().unwrap()),
-            Kind::Retry(command) => {
+            CommandKind::Complete(command) => self.complete(command.delivery.as_ref().unwrap()),
+            CommandKind::Retry(command) => {
                 let report = command.delivery.as_ref().unwrap();
                 let Some(trigger) = self.awaiting(report)? else { return self.not_awaited(report) };
                 let policy = self.topics[trigger.topic].1.settings.retry.unwrap();
                 if report.attempt >= policy.max_attempts {
-                    return self.fail(report, trigger, Class::Dead, self.now).map(Reply::Decided);
+                    return self.fail(report, trigger, Class::Dead, self.now).map(Reply::OutcomeDecided);
                 }
                 let delay = retry::backoff(&policy, trigger.generation, report.attempt).as_millis();
                 let class = trigger.class.retry_class();
-                self.fail(report, trigger, class, self.now + delay).map(Reply::Decided)
+                self.fail(report, trigger, class, self.now + delay).map(Reply::OutcomeDecided)
             }
-            Kind::Fail(command) => {
+            CommandKind::Fail(command) => {
                 let report = command.delivery.as_ref().unwrap();
                 let Some(trigger) = self.awaiting(report)? else { return self.not_awaited(report) };
-                self.fail(report, trigger, Class::Dead, self.now).map(Reply::Decided)
+                self.fail(report, trigger, Class::Dead, self.now).map(Reply::OutcomeDecided)
             }
-            Kind::SkipLate(command) => {
+            CommandKind::SkipLate(command) => {
                 let trigger = self.get(&command.id).cloned().ok_or(Refusal::NotFound)?;
                 expect(&trigger, command.generation)?;
                 match trigger.state {
@@ -268,32 +268,34 @@ impl Model {
                 let report = DeliveryRef { id: command.id.clone(), ..DeliveryRef::default() };
                 self.fail(&report, trigger, Class::Dead, self.now).map(Reply::Ended)
             }
-            Kind::CompleteRun(command) => self.complete_run(command),
-            Kind::RaiseFloor(command) => self.raise_floor(command, generation),
-            Kind::ClearCompleted(command) => {
+            CommandKind::CompleteRun(command) => self.complete_run(command),
+            CommandKind::RaiseFloor(command) => self.raise_floor(command, generation),
+            CommandKind::ClearCompleted(command) => {
                 let (_, class) = self.lane(command.lane)?;
                 let to = Position { due: ms(command.due), generation: Generation::from_number(command.generation) };
                 let here = Position { due: ms(self.now), generation };
                 if class.is_first_attempt() && to <= here { Ok(Reply::Done) } else { Err(invalid()) }
             }
-            Kind::Release(command) => self.release(command, generation),
-            Kind::SetTopic(command) => self.set_topic(command, generation),
-            Kind::DeleteTopic(command) => self.delete_topic(command),
-            Kind::Requeue(command) => {
+            CommandKind::Release(command) => self.release(command, generation),
+            CommandKind::SetTopic(command) => self.set_topic(command, generation),
+            CommandKind::DeleteTopic(command) => self.delete_topic(command),
+            CommandKind::Requeue(command) => {
                 let trigger = self.dead(&command.id, command.expected_generation)?;
                 self.version(&command.id, trigger, self.now, generation)
             }
-            Kind::Drop(command) => {
+            CommandKind::Drop(command) => {
                 let trigger = self.dead(&command.id, command.expected_generation)?;
-                self.end(&command.id, trigger, Outcome::DeadLettered, None).map(Reply::Ended)
+                self.end(&command.id, trigger, TriggerStatus::DeadLettered, None).map(Reply::Ended)
             }
-            Kind::Transact(command) => self.transact(command, generation),
-            Kind::Business(_) => unreachable!("left to the scripts"),
-            Kind::SetNamespace(_) | Kind::SetPause(_) | Kind::Skip(_) => unreachable!("left to pause.rs"),
-            Kind::CloseChildren(_) => unreachable!("left to the tests of links"),
-            Kind::SetShare(_) => unreachable!("left to the tests of the leader"),
-            Kind::Abort(command) => self.abort(command),
-            Kind::RetryNow(command) => self.retry_now(command),
+            CommandKind::Transact(command) => self.transact(command, generation),
+            CommandKind::Business(_) => unreachable!("left to the scripts"),
+            CommandKind::SetNamespace(_) | CommandKind::SetPause(_) | CommandKind::Skip(_) => {
+                unreachable!("left to pause.rs")
+            }
+            CommandKind::CloseChildren(_) => unreachable!("left to the tests of links"),
+            CommandKind::SetShare(_) => unreachable!("left to the tests of the leader"),
+            CommandKind::Abort(command) => self.abort(command),
+            CommandKind::RetryNow(command) => self.retry_now(command),
         }
     }
 
@@ -302,10 +304,10 @@ impl Model {
         expect(&trigger, command.expected_generation)?;
         let before = trigger.receipt();
         let (outcome, attempt) = match before.outcome {
-            Outcome::Scheduled => (Outcome::Cancelled, 0),
-            Outcome::Fired | Outcome::Retrying => (Outcome::Aborted, before.attempt.max(1)),
-            Outcome::Cancelled | Outcome::Aborted => return Ok(Reply::AlreadyDecided(before)),
-            Outcome::Completed | Outcome::DeadLettered => return Err(Refusal::AlreadyEnded(before)),
+            TriggerStatus::Scheduled => (TriggerStatus::Cancelled, 0),
+            TriggerStatus::Fired | TriggerStatus::Retrying => (TriggerStatus::Aborted, before.attempt.max(1)),
+            TriggerStatus::Cancelled | TriggerStatus::Aborted => return Ok(Reply::AlreadyDecided(before)),
+            TriggerStatus::Completed | TriggerStatus::DeadLettered => return Err(Refusal::AlreadyEnded(before)),
         };
         let (log_index, decided) = (self.index, ms(self.now));
         let receipt = Receipt {
@@ -322,7 +324,7 @@ impl Model {
         let state = State::Ended { receipt: receipt.clone(), visible_until };
         self.end_in_campaign(&trigger, outcome);
         self.ids.insert(command.id.clone(), Trigger { state, place, ..trigger });
-        Ok(Reply::Decided(receipt))
+        Ok(Reply::OutcomeDecided(receipt))
     }
 
     fn retry_now(&mut self, command: &RetryNow) -> Answer {
@@ -347,12 +349,12 @@ impl Model {
     fn transact(&mut self, command: &Transact, generation: Generation) -> Answer {
         let refused = |index, refusal| Refusal::Operation { index, refusal: Box::new(refusal) };
         let named = command.operations.iter().map(|operation| match operation.change.clone().unwrap() {
-            Change::Schedule(command) => (command.id.clone(), Kind::Schedule(command)),
-            Change::Cancel(command) => (command.id.clone(), Kind::Cancel(command)),
-            Change::Reschedule(command) => (command.id.clone(), Kind::Reschedule(command)),
-            Change::RunNow(command) => (command.id.clone(), Kind::RunNow(command)),
+            TransactChange::Schedule(command) => (command.id.clone(), CommandKind::Schedule(command)),
+            TransactChange::Cancel(command) => (command.id.clone(), CommandKind::Cancel(command)),
+            TransactChange::Reschedule(command) => (command.id.clone(), CommandKind::Reschedule(command)),
+            TransactChange::RunNow(command) => (command.id.clone(), CommandKind::RunNow(command)),
         });
-        let (ids, kinds): (Vec<String>, Vec<Kind>) = named.unzip();
+        let (ids, kinds): (Vec<String>, Vec<CommandKind>) = named.unzip();
         if ids.is_empty() {
             return Err(invalid());
         }
@@ -385,7 +387,7 @@ impl Model {
     fn replace_with(&mut self, mut trigger: Trigger, command: &Schedule, generation: Generation) -> Answer {
         let due = self.due(command.when)?;
         if matches!(trigger.state, State::Dead { .. }) {
-            self.end_in_campaign(&trigger, Outcome::DeadLettered);
+            self.end_in_campaign(&trigger, TriggerStatus::DeadLettered);
         }
         trigger.topic = self.topic(&command.topic);
         trigger.campaign = campaigns::campaign_of(command);
@@ -395,7 +397,7 @@ impl Model {
         self.version(&command.id, trigger, due, generation)?;
         let trigger = self.ids.get_mut(&command.id).unwrap();
         trigger.replacement = Some((command.fingerprint, trigger.receipt()));
-        Ok(Reply::Existed { receipt: trigger.receipt(), replayed: false, local_time: None })
+        Ok(Reply::KeptOrReplaced { receipt: trigger.receipt(), replayed: false, local_time: None })
     }
 
     fn schedule(&mut self, command: &Schedule, generation: Generation) -> Answer {
@@ -404,7 +406,7 @@ impl Model {
             let again = |receipt| Ok(Reply::Scheduled { receipt, replayed: true, local_time: None });
             return match (command.if_exists(), trigger.replacement.clone()) {
                 (IfExists::Keep, _) => {
-                    Ok(Reply::Existed { receipt: trigger.receipt(), replayed: is_first, local_time: None })
+                    Ok(Reply::KeptOrReplaced { receipt: trigger.receipt(), replayed: is_first, local_time: None })
                 }
                 (IfExists::Replace, _) => self.replace(command, generation),
                 (IfExists::Restart, _) => self.restart(command, generation),
@@ -426,7 +428,7 @@ impl Model {
                 generation,
                 due: ms(due),
                 fired: None,
-                outcome: Outcome::Scheduled,
+                outcome: TriggerStatus::Scheduled,
                 decided_at: ms(0),
                 executor: String::new(),
                 attempt: 0,
@@ -481,7 +483,7 @@ impl Model {
         &mut self,
         id: &str,
         mut trigger: Trigger,
-        outcome: Outcome,
+        outcome: TriggerStatus,
         report: Option<&DeliveryRef>,
     ) -> Result<Receipt, Refusal> {
         let receipt = Receipt {
@@ -498,7 +500,7 @@ impl Model {
         trigger.state = State::Ended { receipt: receipt.clone(), visible_until: self.now + retention };
         trigger.place = (trigger.class, Position { due: ms(trigger.due), generation: trigger.generation });
         self.end_in_campaign(&trigger, outcome);
-        if outcome == Outcome::Completed {
+        if outcome == TriggerStatus::Completed {
             *self.completed.entry(trigger.topic).or_default() += 1;
         }
         self.ids.insert(id.to_owned(), trigger);
@@ -513,7 +515,7 @@ impl Model {
         match trigger.state {
             State::Scheduled => Err(invalid()),
             State::Fired(_) | State::Retrying { .. } => {
-                self.end(&report.id, trigger, Outcome::Completed, Some(report)).map(Reply::Decided)
+                self.end(&report.id, trigger, TriggerStatus::Completed, Some(report)).map(Reply::OutcomeDecided)
             }
             _ => Ok(Reply::AlreadyDecided(trigger.receipt())),
         }
@@ -547,7 +549,7 @@ impl Model {
     }
 
     fn fail(&mut self, report: &DeliveryRef, mut trigger: Trigger, class: Class, due: u64) -> Result<Receipt, Refusal> {
-        let outcome = if class == Class::Dead { Outcome::DeadLettered } else { Outcome::Retrying };
+        let outcome = if class == Class::Dead { TriggerStatus::DeadLettered } else { TriggerStatus::Retrying };
         let failure = Receipt {
             log_index: self.index,
             generation: trigger.generation,

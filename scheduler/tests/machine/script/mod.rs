@@ -15,7 +15,7 @@ use scheduler::lane::{Class, Generation, LaneId, Position};
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
-use scheduler::reply::{Outcome, Receipt, Refusal, Reply};
+use scheduler::reply::{Receipt, Refusal, Reply, TriggerStatus};
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
@@ -220,7 +220,7 @@ impl<'t> Words<'t> {
             namespace: NAMESPACE.into(),
             id: self.id(),
             generation: self.expected_generation(),
-            token: Some(Token { epoch: 1, term: 1, counter: self.number("token", 1) }),
+            token: Some(FencingToken { epoch: 1, term: 1, counter: self.number("token", 1) }),
             attempt: self.number("attempt", 1) as u32,
             executor: self.text("by", "e1"),
         })
@@ -249,14 +249,14 @@ fn class_of(name: &str) -> Class {
     }
 }
 
-fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
+fn command(line: usize, text: &str, machine: &Machine<Stock>) -> CommandKind {
     let words = Words::of(line, text);
     let (namespace, request) = (NAMESPACE.to_owned(), words.request());
     let expected_generation = words.expected_generation();
     match words.bare[0] {
-        "schedule" => Kind::Schedule(schedule(&words)),
-        "cancel" => Kind::Cancel(Cancel { namespace, id: words.id(), expected_generation, request_id: request }),
-        "reschedule" => Kind::Reschedule(Reschedule {
+        "schedule" => CommandKind::Schedule(schedule(&words)),
+        "cancel" => CommandKind::Cancel(Cancel { namespace, id: words.id(), expected_generation, request_id: request }),
+        "reschedule" => CommandKind::Reschedule(Reschedule {
             namespace,
             id: words.id(),
             expected_generation,
@@ -264,18 +264,22 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
             when: words.when(),
             ..Reschedule::default()
         }),
-        "run-now" => Kind::RunNow(RunNow { namespace, id: words.id(), expected_generation, request_id: request }),
-        "requeue" => Kind::Requeue(Requeue { namespace, id: words.id(), expected_generation, request_id: request }),
-        "drop" => Kind::Drop(Drop { namespace, id: words.id(), expected_generation, request_id: request }),
+        "run-now" => {
+            CommandKind::RunNow(RunNow { namespace, id: words.id(), expected_generation, request_id: request })
+        }
+        "requeue" => {
+            CommandKind::Requeue(Requeue { namespace, id: words.id(), expected_generation, request_id: request })
+        }
+        "drop" => CommandKind::Drop(Drop { namespace, id: words.id(), expected_generation, request_id: request }),
         "complete" => {
             let business = words.text("do", "").replace('_', " ").into();
-            Kind::Complete(Complete {
+            CommandKind::Complete(Complete {
                 delivery: words.report(),
                 business_command: business,
                 output: Default::default(),
             })
         }
-        "retry" => Kind::Retry(Retry {
+        "retry" => CommandKind::Retry(Retry {
             delivery: words.report(),
             error: words.text("error", ""),
             retry_after_ms: words.number("after", 0),
@@ -287,7 +291,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
         }),
         "abort" => {
             let undelivered_generation = words.named.get("undelivered").map_or(0, |at| words.generation(at).number());
-            Kind::Abort(Abort {
+            CommandKind::Abort(Abort {
                 namespace,
                 id: words.id(),
                 expected_generation,
@@ -295,9 +299,11 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                 undelivered_generation,
             })
         }
-        "retry-now" => Kind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request_id: request }),
-        "fail" => Kind::Fail(Fail { delivery: words.report(), error: words.text("error", "") }),
-        "skip-late" => Kind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
+        "retry-now" => {
+            CommandKind::RetryNow(RetryNow { namespace, id: words.id(), expected_generation, request_id: request })
+        }
+        "fail" => CommandKind::Fail(Fail { delivery: words.report(), error: words.text("error", "") }),
+        "skip-late" => CommandKind::SkipLate(SkipLate { namespace, id: words.id(), generation: expected_generation }),
         "run" => {
             let positions: Vec<_> = words.bare[2..].iter().map(|value| words.position(value)).collect();
             crate::machine::harness::run(words.lane(machine).number(), &positions)
@@ -305,14 +311,14 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
         "floor" => {
             let position = words.position(words.bare[2]);
             let (due, generation) = (position.due.as_millis(), position.generation.number());
-            Kind::RaiseFloor(RaiseFloor { lane: words.lane(machine).number(), due, generation })
+            CommandKind::RaiseFloor(RaiseFloor { lane: words.lane(machine).number(), due, generation })
         }
         "release" => {
             let position = words.position(words.bare[2]);
             let (due, generation) = (position.due.as_millis(), position.generation.number());
-            Kind::Release(Release { lane: words.lane(machine).number(), due, generation })
+            CommandKind::Release(Release { lane: words.lane(machine).number(), due, generation })
         }
-        "topic" => Kind::SetTopic(SetTopic {
+        "topic" => CommandKind::SetTopic(SetTopic {
             namespace,
             topic: words.id(),
             version: words.number("version", 1),
@@ -337,7 +343,7 @@ fn command(line: usize, text: &str, machine: &Machine<Stock>) -> Kind {
                 pause_stamp: 0,
             }),
         }),
-        "business" => Kind::Business(Business { namespace, body: words.bare[1..].join(" ").into() }),
+        "business" => CommandKind::Business(Business { namespace, body: words.bare[1..].join(" ").into() }),
         other => panic!("line {line}: command {other}"),
     }
 }
@@ -369,13 +375,13 @@ fn schedule(words: &Words<'_>) -> Schedule {
 
 fn show_receipt(receipt: &Receipt) -> String {
     let outcome = match receipt.outcome {
-        Outcome::Scheduled => "scheduled",
-        Outcome::Fired => "fired",
-        Outcome::Completed => "completed",
-        Outcome::Cancelled => "cancelled",
-        Outcome::DeadLettered => "dead",
-        Outcome::Retrying => "retrying",
-        Outcome::Aborted => "aborted",
+        TriggerStatus::Scheduled => "scheduled",
+        TriggerStatus::Fired => "fired",
+        TriggerStatus::Completed => "completed",
+        TriggerStatus::Cancelled => "cancelled",
+        TriggerStatus::DeadLettered => "dead",
+        TriggerStatus::Retrying => "retrying",
+        TriggerStatus::Aborted => "aborted",
     };
     let fired = receipt.fired.map_or("-".to_owned(), |fired| format!("{}/{}", fired.time.as_millis(), fired.index));
     let token = receipt.token.map_or("-".to_owned(), |token| token.counter.to_string());
@@ -402,18 +408,18 @@ fn show(reply: &Reply) -> String {
             let zone = local.as_ref().map_or("-", |local| &local.zone);
             format!("scheduled {again} zone={zone} {}", show_receipt(receipt))
         }
-        Reply::Existed { receipt, .. } => format!("existed {}", show_receipt(receipt)),
+        Reply::KeptOrReplaced { receipt, .. } => format!("existed {}", show_receipt(receipt)),
         Reply::Transacted { replies, .. } => replies.iter().map(show).collect::<Vec<_>>().join("; "),
         Reply::Moved(receipt) => format!("moved {}", show_receipt(receipt)),
         Reply::Ended(receipt) => format!("ended {}", show_receipt(receipt)),
-        Reply::Decided(receipt) => format!("decided {}", show_receipt(receipt)),
+        Reply::OutcomeDecided(receipt) => format!("decided {}", show_receipt(receipt)),
         Reply::AlreadyDecided(receipt) => format!("already-decided {}", show_receipt(receipt)),
         Reply::Superseded => "superseded".to_owned(),
         Reply::RunDecided { rejected } => {
             let rejected: Vec<_> = rejected.iter().map(|&position| show_position(position)).collect();
             format!("run rejected=[{}]", rejected.join(","))
         }
-        Reply::Closed(counts) => format!("closed {counts:?}"),
+        Reply::ChildrenClosed(counts) => format!("closed {counts:?}"),
         Reply::Done => "done".to_owned(),
         Reply::Business(body) => format!("business {}", String::from_utf8_lossy(body)),
         Reply::Refused(refusal) => format!("refused {}", show_refusal(refusal)),

@@ -4,7 +4,7 @@ use scheduler::command::Label;
 use scheduler::lane::Position;
 use scheduler::machine::Machine;
 use scheduler::read::{self, ListQuery};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
 
@@ -15,13 +15,13 @@ use crate::machine::stock::Stock;
 pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machine<Stock>) -> String {
     let words = Words::of(line, text);
     match words.bare[0] {
-        "get" => match read::get(store, NAMESPACE, &words.id()).unwrap() {
+        "get" => match read::get_trigger(store, NAMESPACE, &words.id()).unwrap() {
             None => "none".to_owned(),
             Some(view) => format!(
                 "{} topic={} class={:?} failed={} created={} requested={} retry-at={} error={} content={}",
                 show_receipt(&view.receipt),
                 view.topic,
-                view.class,
+                view.first_attempt_class,
                 view.failed_attempts,
                 view.created.as_millis(),
                 view.requested_due.map_or("-".to_owned(), |due| due.as_millis().to_string()),
@@ -32,11 +32,11 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
         },
         "list" => list(&words, store),
         "delivery" => {
-            let view = read::get(store, NAMESPACE, &words.id()).unwrap().unwrap();
+            let view = read::get_trigger(store, NAMESPACE, &words.id()).unwrap().unwrap();
             let content = view.content.unwrap();
             let key = content.idempotency_key("ns", &view.id, view.generation);
-            let no_effect = content.progress.as_ref().is_some_and(|progress| progress.no_effect);
-            let expired = content.progress.as_ref().map_or(0, |progress| progress.expired_leases);
+            let no_effect = content.attempt_history.as_ref().is_some_and(|progress| progress.no_effect);
+            let expired = content.attempt_history.as_ref().map_or(0, |progress| progress.expired_leases);
             format!("key={key} expired={expired} no-effect={no_effect}")
         }
         "max-run" => machine.topics().find(NAMESPACE, &words.id()).unwrap().settings.max_run_ms.to_string(),
@@ -58,10 +58,16 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
         }
         "due" => {
             let after = words.named.get("after").map_or(Position::MIN, |value| words.position(value));
-            let up_to = Position::end_of(Timestamp::MAX);
-            let rows =
-                read::due_rows(store, words.lane(machine), after, up_to, words.number("limit", 100) as usize, 1 << 20)
-                    .unwrap();
+            let up_to = Position::last_possible_at(Timestamp::MAX);
+            let rows = read::fired_unfinished_rows(
+                store,
+                words.lane(machine),
+                after,
+                up_to,
+                words.number("limit", 100) as usize,
+                1 << 20,
+            )
+            .unwrap();
             let mut shown: Vec<_> = rows.rows.iter().map(|row| format!("{}/{}", row.id, row.failed_attempts)).collect();
             if let Some(next) = rows.next {
                 shown.push(format!("next={}", show_position(next)));
@@ -69,11 +75,11 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             shown.join(" ")
         }
         "held" => {
-            let positions = read::due_positions(
+            let positions = read::positions_in_range(
                 store,
                 words.lane(machine),
                 Position::MIN,
-                Position::end_of(machine.watermark()),
+                Position::last_possible_at(machine.watermark()),
                 100,
             );
             positions.unwrap().into_iter().map(show_position).collect::<Vec<_>>().join(" ")
@@ -89,7 +95,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
             format!(
                 "floor={} forgotten={} released={released}",
                 show_position(lane.floor),
-                show_position(lane.forgotten)
+                show_position(lane.retention_floor)
             )
         }
         "counts" => {
@@ -121,7 +127,7 @@ pub(super) fn answer(line: usize, text: &str, store: &dyn Read, machine: &Machin
         "topics" => read::topics(store)
             .unwrap()
             .iter()
-            .map(|topic| format!("{}/{}", topic.name, topic.version))
+            .map(|topic| format!("{}/{}", topic.name, topic.settings_version))
             .collect::<Vec<_>>()
             .join(" "),
         "rows" => {
@@ -158,7 +164,7 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
         assert!(page.items.len() <= query.limit);
         for view in page.items {
             // List and get agree, except for the fields that runs do not store.
-            let same = read::get(store, NAMESPACE, &view.id).unwrap();
+            let same = read::get_trigger(store, NAMESPACE, &view.id).unwrap();
             if let Some(same) = same.filter(|same| same.generation == view.generation) {
                 assert_eq!((&view.receipt, &view.content, view.lane), (&same.receipt, &same.content, same.lane));
             }
@@ -170,14 +176,14 @@ fn list(words: &Words<'_>, store: &dyn Read) -> String {
     }
 }
 
-fn outcomes(words: &Words<'_>) -> Vec<Outcome> {
+fn outcomes(words: &Words<'_>) -> Vec<TriggerStatus> {
     let one = |name: &str| match name {
-        "scheduled" => Outcome::Scheduled,
-        "fired" => Outcome::Fired,
-        "completed" => Outcome::Completed,
-        "cancelled" => Outcome::Cancelled,
-        "dead" => Outcome::DeadLettered,
-        "aborted" => Outcome::Aborted,
+        "scheduled" => TriggerStatus::Scheduled,
+        "fired" => TriggerStatus::Fired,
+        "completed" => TriggerStatus::Completed,
+        "cancelled" => TriggerStatus::Cancelled,
+        "dead" => TriggerStatus::DeadLettered,
+        "aborted" => TriggerStatus::Aborted,
         _ => panic!("state {name}"),
     };
     words.named.get("state").map(|names| names.split(',').map(one).collect()).unwrap_or_default()

@@ -11,8 +11,8 @@
 use bytes::Bytes;
 use domain::gift::{self, Gift, GiftSecrets, State};
 use domain::notification::Channel;
-use domain::recovery::{self, LostRedemption, Recovery};
-use domain::{Kind, Reason, Reply};
+use domain::recovery::{self, BackupRestoreBusiness, LostRedemption};
+use domain::{CommandKind, Reason, Reply};
 use node::error::Error;
 use node::partition::Partition;
 use node::security::api_keys::SHOP_CHARS_MAX;
@@ -23,8 +23,8 @@ use rpc::calls::LeaderContext;
 use scheduler::store::{Read, StoreError};
 
 use super::convert;
-use super::derivation::{derive_secrets, fingerprint_in_seed, first_secrets, idempotency_key_prefix};
-use crate::collisions::ATTEMPTS_MAX;
+use super::derivation::{derive_secrets, fingerprint_in_seed, first_link_and_code, idempotency_key_prefix};
+use crate::collisions::UNIQUE_SECRET_ATTEMPTS_MAX;
 use crate::times::proto_time;
 
 /// Returns another link and code that the lost cluster may have sent for a gift that `rows`, its last known rows, show
@@ -51,8 +51,8 @@ pub fn pre_restore_secrets(
         return Ok(None);
     }
     // A code that another gift has is derived again in the next attempt, so find the first unused one.
-    for attempt_number in 1..=ATTEMPTS_MAX {
-        let secrets = first_secrets(vault, namespace, &gift, feature_level, attempt_number);
+    for attempt_number in 1..=UNIQUE_SECRET_ATTEMPTS_MAX {
+        let secrets = first_link_and_code(vault, namespace, &gift, feature_level, attempt_number);
         let code = secrets.code.as_ref().map_or(&[][..], |code| &code.hash);
         if gift::get_by_code_hash(rows, namespace, code)?.is_none() {
             return Ok(Some(secrets));
@@ -63,21 +63,21 @@ pub fn pre_restore_secrets(
 
 /// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
 /// `begun_ms`.
-pub(super) fn earliest_send_time(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
-    proto_time(if gift.restored_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) })
+pub(super) fn earliest_possible_send_time(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
+    proto_time(if gift.restored_while_due_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) })
 }
 
 /// Describes the send attempts that the lost cluster may have made. Returns `None` if the gift was not restored.
 /// `resumed` means that an earlier attempt on the channel has an unknown outcome, regardless of the restore.
-pub(super) fn possible_lost_sends(namespace: &str, gift: &Gift, resumed: bool) -> Option<v1::LostSends> {
+pub(super) fn possible_sends_by_lost_cluster(namespace: &str, gift: &Gift, resumed: bool) -> Option<v1::LostSends> {
     let keys = |channel: Channel| v1::lost_sends::Keys {
         channel: convert::channel_to_proto(channel).into(),
         prefix: idempotency_key_prefix(namespace, gift, channel.name()),
     };
-    (gift.restored_at != 0).then(|| v1::LostSends {
+    (gift.restored_while_due_at != 0).then(|| v1::LostSends {
         keys: gift.recipient().gift_channels().into_iter().map(keys).collect(),
-        last_round: domain::gift::max_send_rounds_within(gift.restored_at.saturating_sub(gift.send_at)),
-        restored_at: Some(proto_time(gift.restored_at)),
+        last_round: domain::gift::max_send_rounds_within(gift.restored_while_due_at.saturating_sub(gift.send_at)),
+        restored_at: Some(proto_time(gift.restored_while_due_at)),
         resumed,
     })
 }
@@ -89,8 +89,8 @@ pub(super) async fn redeem_accepting_if_restored(
     namespace: &str,
     command: gift::Redeem,
 ) -> Result<Reply, Error> {
-    let result = partition.commit(namespace, Kind::Redeem(command.clone())).await;
-    if !matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::WrongState) {
+    let result = partition.commit_enum_style_command(namespace, CommandKind::Redeem(command.clone())).await;
+    if !matches!(&result, Err(Error::BusinessRefused { refusal, .. }) if refusal.reason() == Reason::WrongState) {
         return result;
     }
     let unaccepted_link = |rows: &dyn Read| {
@@ -98,9 +98,14 @@ pub(super) async fn redeem_accepting_if_restored(
         let gift = gift::get_by_code_hash(rows, namespace, &command.code_hash)?;
         Ok(gift.filter(|gift| is_restored && gift.state() == State::Sent).and_then(|gift| gift.secrets?.link))
     };
-    let Some(link) = partition.point_read_linearizable(unaccepted_link).await? else { return result };
-    partition.commit(namespace, Kind::Accept(gift::Accept { link_hash: link.hash, request_id: Bytes::new() })).await?;
-    partition.commit(namespace, Kind::Redeem(command)).await
+    let Some(link) = partition.small_read_linearizable(unaccepted_link).await? else { return result };
+    partition
+        .commit_enum_style_command(
+            namespace,
+            CommandKind::Accept(gift::Accept { link_hash: link.hash, request_id: Bytes::new() }),
+        )
+        .await?;
+    partition.commit_enum_style_command(namespace, CommandKind::Redeem(command)).await
 }
 
 /// Records a redemption that a restore has lost. `v` has the violations of the request's other fields.
@@ -110,17 +115,16 @@ pub(super) async fn record_lost_redemption(
     operator: String,
     message: v1::ResolveGiftRequest,
 ) -> Result<v1::ResolveGiftResponse, Error> {
-    let shop = v.check_name("shop", &message.shop, 1..=SHOP_CHARS_MAX);
+    let shop = v.check_and_normalize_name("shop", &message.shop, 1..=SHOP_CHARS_MAX);
     v.require(message.was_sent, "was_sent", || "expected true when shop is set".into());
-    v.require(partition.point_read_linearizable(was_restored_from_backup).await?, "shop", || {
+    v.require(partition.small_read_linearizable(was_restored_from_backup).await?, "shop", || {
         "expected none, because the cluster was never restored: redeem the gift's code".into()
     });
-    v.finish(())?;
-    let lost_use = Some(LostRedemption { shop, operator });
-    let command =
-        recovery::Command { gift_id: message.gift_id.clone(), lost_redemption: lost_use, ..Default::default() };
-    partition.commit_business_command::<Recovery>(namespace, command).await?;
-    let gift = partition.point_read_linearizable(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
+    v.into_result(())?;
+    let lost_redemption = Some(LostRedemption { shop, operator });
+    let command = recovery::Command { gift_id: message.gift_id.clone(), lost_redemption, ..Default::default() };
+    partition.commit_business_command::<BackupRestoreBusiness>(namespace, command).await?;
+    let gift = partition.small_read_linearizable(|rows| gift::get(rows, namespace, &message.gift_id)).await?;
     Ok(v1::ResolveGiftResponse { gift: gift.map(convert::gift_to_proto) })
 }
 

@@ -4,10 +4,10 @@
 use std::time::Duration;
 
 use domain::Business;
-use domain::gift::{self, IndexBackfill, Level4Cleanup};
+use domain::gift::{self, IndexBackfillBusiness, Level4CleanupBusiness};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use node::validate::DEFAULT_NAMESPACE;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -18,7 +18,7 @@ const COMMAND_PAUSE: Duration = Duration::from_millis(20);
 /// continues.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(replica) = partition.replica_if_leader() else { continue };
         if let Err(error) = update_older_gifts(&replica).await {
             tracing::debug!(partition = partition.number(), %error, "updating older gifts failed, and will be retried");
@@ -27,20 +27,20 @@ pub(crate) async fn run(partition: Partition) {
 }
 
 async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
-    let (is_indexed, is_cleaned) = replica.point_read_local(|rows| {
+    let (is_indexed, is_cleaned) = replica.small_read_local(|rows| {
         Ok((gift::is_index_backfill_complete(rows)?, gift::is_level_4_cleanup_complete(rows)?))
     })?;
     // A cluster that is not used for gifts writes nothing.
-    if is_indexed && is_cleaned || !replica.point_read_local(gift::has_gifts)? {
+    if is_indexed && is_cleaned || !replica.small_read_local(gift::has_gifts)? {
         return Ok(());
     }
     if !is_indexed {
-        run_pass::<IndexBackfill>(replica).await?;
+        run_pass::<IndexBackfillBusiness>(replica).await?;
         tracing::info!(partition = replica.number(), "all gifts are indexed by their send time and phone numbers");
     }
     if !is_cleaned {
         // Among other things, this removes the erased people and former recipients that feature levels below 4 left.
-        run_pass::<Level4Cleanup>(replica).await?;
+        run_pass::<Level4CleanupBusiness>(replica).await?;
         tracing::info!(partition = replica.number(), "all earlier erasures of gifts are complete");
     }
     Ok(())

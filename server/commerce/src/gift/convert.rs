@@ -135,7 +135,7 @@ mod tests {
     fn resolved(given: Option<v1::SendTime>, zone: &str) -> Result<String, String> {
         let mut v = Violations::new();
         let (ms, _) = resolve_send_time(&mut v, given, zone, &TimeZones::bundled());
-        v.finish(()).map_err(|error| error.to_string())?;
+        v.into_result(()).map_err(|error| error.to_string())?;
         Ok(jiff::Timestamp::from_millisecond(ms as i64).expect("a moment").to_string())
     }
 

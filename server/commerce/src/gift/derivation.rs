@@ -12,7 +12,7 @@ use super::link;
 
 /// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1 and increases after each
 /// collision.
-pub(super) fn first_secrets(
+pub(super) fn first_link_and_code(
     vault: &Vault,
     namespace: &str,
     gift: &Gift,
@@ -29,7 +29,7 @@ pub(super) fn first_secrets(
 /// already have been sent.
 pub(super) fn fingerprint_in_seed(gift: &Gift, feature_level: u32) -> u64 {
     // Only a restore at level 4 or later sets `restore_marks`.
-    let was_restored_below_level_4 = gift.restored_at != 0 && gift.restore_marks.is_none();
+    let was_restored_below_level_4 = gift.restored_while_due_at != 0 && gift.restore_marks.is_none();
     if feature_level < LEVEL_0_4 || was_restored_below_level_4 { gift.reservation_fingerprint } else { 0 }
 }
 
@@ -42,8 +42,8 @@ pub(super) fn derive_secrets(
 ) -> GiftSecrets {
     let hash_slot = routing::hash_slot(namespace, &gift.id);
     let seed =
-        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_generation(gift), gift.created_at);
-    let token = link::generate_token_with(hash_slot, derived_byte_source(vault, "link", &seed));
+        format!("{namespace} {} {} {} {fingerprint} {attempt_number}", gift.id, send_identity(gift), gift.created_at);
+    let token = link::generate_token_with_rng(hash_slot, derived_byte_source(vault, "link", &seed));
     let mut bytes = derived_byte_source(vault, "code", &seed);
     let code = codes::generate_with_rng(gift.product().code_form(), hash_slot, || u64::from_be_bytes(bytes()));
     GiftSecrets {
@@ -54,10 +54,10 @@ pub(super) fn derive_secrets(
 
 /// Returns the part of seeds and idempotency keys that changes when a gift is sent with a new link after a restore from
 /// a backup. Its message then does not count as a duplicate.
-fn send_generation(gift: &Gift) -> String {
-    match gift.restore_marks.as_ref().map_or(0, |restored| restored.sent_anew_at) {
+fn send_identity(gift: &Gift) -> String {
+    match gift.restore_marks.as_ref().map_or(0, |restored| restored.new_link_decided_at) {
         0 => gift.created_generation.to_string(),
-        sent_anew_at => format!("{}-{sent_anew_at}", gift.created_generation),
+        new_link_decided_at => format!("{}-{new_link_decided_at}", gift.created_generation),
     }
 }
 
@@ -72,7 +72,7 @@ fn derived_byte_source<const N: usize>(vault: &Vault, purpose: &str, seed: &str)
 
 /// Returns the idempotency key of a message, without its retry round.
 pub(super) fn idempotency_key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
-    format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_generation(gift))
+    format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_identity(gift))
 }
 
 #[cfg(test)]
@@ -83,7 +83,7 @@ mod tests {
 
     fn token(gift: &Gift, level: u32, attempt_number: usize) -> String {
         let vault = Vault::new([0x77; 32]);
-        let draw = first_secrets(&vault, "shop", gift, level, attempt_number);
+        let draw = first_link_and_code(&vault, "shop", gift, level, attempt_number);
         link::decrypt_secret(&vault, "link", "shop", "g", draw.link.as_ref()).unwrap()
     }
 
@@ -106,7 +106,7 @@ mod tests {
     #[test]
     fn an_erasure_changes_no_link() {
         let erased = Gift { reservation_fingerprint: 0, ..reserved() };
-        let marked = Gift { restored_at: 1, restore_marks: Some(Box::default()), ..reserved() };
+        let marked = Gift { restored_while_due_at: 1, restore_marks: Some(Box::default()), ..reserved() };
         for gift in [&erased, &marked, &reserved()] {
             assert_eq!(token(gift, LEVEL_0_4, 1), token(&erased, LEVEL_0_3, 1));
         }
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_gift_that_is_sent_anew_has_another_link_and_other_keys() {
-        let restored = Some(Box::new(domain::gift::RestoreMarks { sent_anew_at: 9, ..Default::default() }));
+        let restored = Some(Box::new(domain::gift::RestoreMarks { new_link_decided_at: 9, ..Default::default() }));
         let anew = Gift { restore_marks: restored, ..reserved() };
         assert_ne!(token(&anew, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_4, 1));
         let keys = [&reserved(), &anew].map(|gift| idempotency_key_prefix("shop", gift, "SMS"));
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn an_upgrade_keeps_the_link_of_a_gift_that_an_earlier_restore_has_marked() {
-        let marked = Gift { restored_at: 1, ..reserved() };
+        let marked = Gift { restored_while_due_at: 1, ..reserved() };
         assert_eq!(token(&marked, LEVEL_0_4, 1), token(&reserved(), LEVEL_0_3, 1));
     }
 }

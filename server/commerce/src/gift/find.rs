@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use domain::gift::{self, Gift, PersonIdentifier};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -16,7 +16,7 @@ use rpc::calls::AnyNodeHandler;
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::privacy::person::{parse_address, parse_search_phone};
+use super::privacy::person::{parse_search_email_or_phone, parse_search_phone};
 use super::{GiftHandler, convert, link};
 
 impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
@@ -24,7 +24,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::FindGiftsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::FindGiftsResponse, Error> {
         let v1::FindGiftsRequest { phone, email, code, link, page_size, page_token, .. } = message;
         let node = &self.node;
@@ -37,7 +37,9 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 pagination::list(node, GiftsByPhone { namespace, phone }, None, call, page_size, &page_token).await?
             }
             [false, true, false, false] => {
-                let Some(PersonIdentifier::Email(email)) = parse_address(&input::text::normalize_ascii(&email)) else {
+                let Some(PersonIdentifier::Email(email)) =
+                    parse_search_email_or_phone(&input::text::fold_lookalikes_and_trim(&email))
+                else {
                     return Err(Error::invalid("email", "expected one e-mail address"));
                 };
                 let list = GiftsByEmail { namespace: namespace.clone(), email };
@@ -89,7 +91,7 @@ impl GiftHandler {
         &self,
         hash_slot: u16,
         query: GiftByHashQuery,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::FindGiftsResponse, Error> {
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         self.node.query_partition(self.node.partition_of_hash_slot(hash_slot), &query, call).await
@@ -169,7 +171,7 @@ impl Query for GiftByHashQuery {
 
     async fn run(&self, replica: &Replica) -> Result<v1::FindGiftsResponse, Error> {
         let find = if self.is_link { gift::get_by_link_hash } else { gift::get_by_code_hash };
-        let gift = replica.point_read_local(|rows| find(rows, &self.namespace, &self.hash))?;
+        let gift = replica.small_read_local(|rows| find(rows, &self.namespace, &self.hash))?;
         Ok(v1::FindGiftsResponse {
             gifts: gift.map(convert::gift_to_proto).into_iter().collect(),
             ..Default::default()

@@ -25,7 +25,7 @@ pub(crate) async fn watch(
     let path = format!("/v1/namespaces/{namespace}/gifts/{gift_id}/watch");
     let mut message = v1::WatchGiftRequest { namespace, gift_id, sender_id: query.sender_id.unwrap_or_default() };
     // A signed-in user may only watch the gifts that they have sent.
-    caller.bind_user_id(&mut message.sender_id)?;
+    caller.fill_or_check_user_id(&mut message.sender_id)?;
     let changes =
         api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;
     let (mut first, rest) = permit.await_first_item(changes).await?;

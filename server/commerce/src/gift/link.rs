@@ -7,7 +7,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
-use domain::gift::Secret;
+use domain::gift::HashedAndEncryptedSecret;
 use node::error::Error;
 use node::replica::routing::HASH_SLOT_COUNT;
 use node::security::vault::Vault;
@@ -30,11 +30,11 @@ pub(crate) struct LinkToken {
 /// Generates a random token. It ends in a letter or digit, because chat apps treat a final hyphen or underscore as text
 /// outside the link.
 pub(crate) fn generate_token(slot: u16) -> String {
-    generate_token_with(slot, rand::random)
+    generate_token_with_rng(slot, rand::random)
 }
 
 /// Generates a token like [`generate_token`], with bytes from `source`.
-pub(crate) fn generate_token_with(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
+pub(crate) fn generate_token_with_rng(slot: u16, mut source: impl FnMut() -> [u8; RANDOM_BYTES]) -> String {
     loop {
         let random_bytes = source();
         let token = URL_SAFE_NO_PAD.encode([&slot.to_be_bytes()[..], &random_bytes].concat());
@@ -47,8 +47,8 @@ pub(crate) fn generate_token_with(slot: u16, mut source: impl FnMut() -> [u8; RA
 /// Parses the token field of a request. It may hold a whole link, the link's last path segment, or a bare token of
 /// `namespace`. Anything else is NOT_FOUND.
 pub(crate) fn parse_token(vault: &Vault, namespace: &str, given: &str) -> Result<LinkToken, Error> {
-    let given = &input::link::token_from_url(given);
-    let (link_namespace, bare) = split_namespace(given);
+    let given = &input::link::trimmed_last_path_segment(given);
+    let (link_namespace, bare) = split_namespace_and_token(given);
     parse_bare_token(vault, namespace, if link_namespace == namespace { bare } else { given })
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn path_segment(namespace: &str, token: &str) -> String {
 
 /// Splits the last path segment of a link into namespace and token. Malformed input is returned as a token of the
 /// default namespace, which matches no gift.
-pub(crate) fn split_namespace(segment: &str) -> (&str, &str) {
+pub(crate) fn split_namespace_and_token(segment: &str) -> (&str, &str) {
     let halves = segment.len().checked_sub(TOKEN_CHARS).and_then(|token_start| segment.split_at_checked(token_start));
     let namespace = halves.and_then(|(before, token)| Some((before.strip_suffix(NAMESPACE_SEPARATOR)?, token)));
     namespace.filter(|(namespace, _)| !namespace.is_empty()).unwrap_or((DEFAULT_NAMESPACE, segment))
@@ -88,16 +88,16 @@ pub(crate) fn code_hash(vault: &Vault, namespace: &str, code: &str) -> Bytes {
 }
 
 /// Returns the stored form of a token: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift_id: &str, token: &str) -> Secret {
-    Secret {
+pub(crate) fn encrypt_token(vault: &Vault, namespace: &str, gift_id: &str, token: &str) -> HashedAndEncryptedSecret {
+    HashedAndEncryptedSecret {
         hash: token_hash(vault, namespace, token),
         ciphertext: vault.encrypt_text(&["link", namespace, gift_id], token),
     }
 }
 
 /// Returns the stored form of a code: its keyed hash and its ciphertext.
-pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift_id: &str, code: &str) -> Secret {
-    Secret {
+pub(crate) fn encrypt_code(vault: &Vault, namespace: &str, gift_id: &str, code: &str) -> HashedAndEncryptedSecret {
+    HashedAndEncryptedSecret {
         hash: code_hash(vault, namespace, code),
         ciphertext: vault.encrypt_text(&["code", namespace, gift_id], code),
     }
@@ -110,7 +110,7 @@ pub(crate) fn decrypt_secret(
     purpose: &str,
     namespace: &str,
     gift_id: &str,
-    secret: Option<&Secret>,
+    secret: Option<&HashedAndEncryptedSecret>,
 ) -> Result<String, Error> {
     let ciphertext = secret.map(|secret| &secret.ciphertext[..]).unwrap_or_default();
     vault
@@ -128,11 +128,11 @@ mod tests {
         let token = "default_AAAAAAAAAAAAAAAA";
         for namespace in ["default", "shop", "a", &"x".repeat(64)] {
             let last = path_segment(namespace, token);
-            assert_eq!(split_namespace(&last), (namespace, token));
+            assert_eq!(split_namespace_and_token(&last), (namespace, token));
         }
         assert_eq!(path_segment("default", token), token);
         for none in ["", "_", "x", "_default_AAAAAAAAAAAAAAAA", "가가가가가가가가가가가가", "shop_short"] {
-            assert_eq!(split_namespace(none), ("default", none));
+            assert_eq!(split_namespace_and_token(none), ("default", none));
         }
     }
 

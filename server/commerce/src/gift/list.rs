@@ -1,7 +1,7 @@
 //! Lists gifts by sender, shop or period, and the gifts that need manual review, which the API calls "attention".
 
 use domain::gift::{self, Gift};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;
 use node::wire::timestamp_from_proto;
@@ -17,14 +17,15 @@ impl AnyNodeHandler<v1::ListGiftsRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::ListGiftsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListGiftsResponse, Error> {
         let v1::ListGiftsRequest { sender_id, page_size, page_token, .. } = message;
         let mut v = Violations::new();
         // Require the sender, so that a caller that omits its user's id by mistake does not show every user's gifts. A
         // sender's id has the same syntax as a trigger's.
         v.check_trigger_id("sender_id", &sender_id);
-        let search = v.finish(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
+        let search =
+            v.into_result(v1::SearchGiftsRequest { sender_id, page_size, page_token, ..Default::default() })?;
         let v1::SearchGiftsResponse { gifts, next_page_token } =
             self.handle_on_any_node(namespace, search, call).await?;
         Ok(v1::ListGiftsResponse { gifts, next_page_token })
@@ -36,17 +37,17 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::SearchGiftsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SearchGiftsResponse, Error> {
         let mut v = Violations::new();
         let sender_id = &message.sender_id;
-        let shop = v.check_name("shop", &message.shop, 0..=64);
+        let shop = v.check_and_normalize_name("shop", &message.shop, 0..=64);
         let from = message.send_from.map(|at| timestamp_from_proto(&mut v, "send_from", &at).as_millis());
         let to = message.send_to.map(|at| timestamp_from_proto(&mut v, "send_to", &at).as_millis());
         if !sender_id.is_empty() {
             v.check_trigger_id("sender_id", sender_id);
         }
-        v.finish(())?;
+        v.into_result(())?;
         let from_ms = from.unwrap_or(0);
         let to_ms = to.unwrap_or(u64::MAX);
         let list = GiftSearch { namespace: namespace.to_owned(), sender_id: sender_id.clone(), shop, from_ms, to_ms };
@@ -89,7 +90,7 @@ impl PagedList for GiftSearch {
                 |gift: Gift| (gift.created_generation.to_string(), period.contains(&gift.send_at).then_some(gift));
             gifts.into_iter().map(row).collect()
         };
-        let at_shop = |gift: &Gift| shop.is_empty() || input::text::normalize_line(&gift.shop) == *shop;
+        let at_shop = |gift: &Gift| shop.is_empty() || input::text::normalize_single_line(&gift.shop) == *shop;
         Ok(candidates
             .into_iter()
             .map(|(cursor, gift)| (cursor, gift.filter(at_shop).map(convert::gift_to_proto)))
@@ -102,7 +103,7 @@ impl AnyNodeHandler<v1::ListAttentionRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::ListAttentionRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListAttentionResponse, Error> {
         let list = GiftsNeedingReview { namespace: namespace.to_owned() };
         let (gifts, next_page_token) =

@@ -1,7 +1,7 @@
 //! The calls with which senders and operators read, edit and cancel gifts, and resolve unknown send results.
 
 use domain::gift::{self, Gift, SendCheckResult};
-use domain::{Kind, Reason, payment};
+use domain::{CommandKind, Reason, payment};
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::security::vault::Vault;
@@ -36,7 +36,7 @@ impl LeaderHandler<v1::EditGiftRequest> for GiftHandler {
             match self.edit_gift_once(leader, message.clone()).await {
                 // A concurrent change came first. The caller did not ask for a specific version (0), so retry on the
                 // new one.
-                Err(Error::Domain { refusal, .. })
+                Err(Error::BusinessRefused { refusal, .. })
                     if refusal.reason() == Reason::VersionMismatch && message.expected_version == 0 => {}
                 answer => return answer,
             }
@@ -54,7 +54,7 @@ impl GiftHandler {
     ) -> Result<v1::EditGiftResponse, Error> {
         let vault = self.node.commerce_vault()?;
         let stored = find_gift(leader, &message.gift_id, &message.sender_id).await?;
-        let payment = leader.replica.point_read_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
+        let payment = leader.replica.small_read_local(|rows| payment::get(rows, leader.namespace, &message.gift_id))?;
         let mut v = Violations::new();
         let request_id = v.parse_request_id("request_id", &message.request_id);
         let checksum = edit_checksum(vault, leader.namespace, &message);
@@ -62,7 +62,8 @@ impl GiftHandler {
         let recipient = message.recipient.map(|given| {
             people::apply_changes(&mut v, "recipient", given, stored.recipient().clone(), zones, &self.kakao_directory)
         });
-        let greeting = message.message.map(|given| v.check_multiline_text("message", &given, gift::MESSAGE_CHARS_MAX));
+        let greeting =
+            message.message.map(|given| v.check_and_normalize_multiline("message", &given, gift::MESSAGE_CHARS_MAX));
         let zone =
             recipient.as_ref().map_or(stored.recipient().time_zone.clone(), |recipient| recipient.time_zone.clone());
         let (send_at, local) = match message.send.or_else(|| same_local_time_in_new_zone(&stored, &zone)) {
@@ -70,11 +71,11 @@ impl GiftHandler {
             // 0 leaves the send time unchanged.
             None => (0, None),
         };
-        v.finish(())?;
+        v.into_result(())?;
         // Apply cannot generate random values, so a new link (the recipient's secret URL) and code are made here. It
         // uses them only if the current link has not reached the recipient.
         let secrets = stored.state().is_held_by_recipient().then(|| random_secrets(vault, leader.namespace, &stored));
-        let command = Kind::Edit(gift::Edit {
+        let command = CommandKind::Edit(gift::Edit {
             secrets,
             gift_id: message.gift_id,
             request_id,
@@ -86,7 +87,7 @@ impl GiftHandler {
             expected_sender_id: message.sender_id,
             request_checksum: checksum,
         });
-        let reply = leader.replica.commit(leader.namespace, command).await?;
+        let reply = leader.replica.commit_enum_style_command(leader.namespace, command).await?;
         let receipt = Some(convert::commit_receipt(leader.replica.number(), &reply));
         let warning =
             reply.gift.as_ref().and_then(|gift| warnings::refund_deadline_warning(zones, gift, payment.as_ref()));
@@ -123,8 +124,8 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
         message: v1::CancelGiftRequest,
     ) -> Result<v1::CancelGiftResponse, Error> {
         require_valid_gift_id(&message.gift_id)?;
-        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
-        let command = Kind::Cancel(gift::Cancel {
+        let request_id = Violations::run_checks(|v| v.parse_request_id("request_id", &message.request_id))?;
+        let command = CommandKind::Cancel(gift::Cancel {
             gift_id: message.gift_id,
             request_id,
             expected_version: message.expected_version,
@@ -133,7 +134,7 @@ impl LeaderHandler<v1::CancelGiftRequest> for GiftHandler {
             by_seller: message.sender_id.is_empty() && !message.reason.is_empty(),
             expected_sender_id: message.sender_id,
         });
-        let reply = leader.replica.commit(leader.namespace, command).await?;
+        let reply = leader.replica.commit_enum_style_command(leader.namespace, command).await?;
         Ok(v1::CancelGiftResponse {
             receipt: Some(convert::commit_receipt(leader.replica.number(), &reply)),
             replayed: reply.replayed,
@@ -150,15 +151,15 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
     ) -> Result<v1::ResolveGiftResponse, Error> {
         require_valid_gift_id(&message.gift_id)?;
         let mut v = Violations::new();
-        let operator = v.check_name("operator", &message.operator, 1..=64);
+        let operator = v.check_and_normalize_name("operator", &message.operator, 1..=64);
         v.require(operator != "provider", "operator", || "expected the operator's name; `provider` is reserved".into());
         // With a shop, the operator reports a redemption that was lost in a restore from a backup.
         if !message.shop.is_empty() {
             return super::after_restore::record_lost_redemption(leader, v, operator, message).await;
         }
-        v.finish(())?;
+        v.into_result(())?;
         let result = if message.was_sent { SendCheckResult::Sent } else { SendCheckResult::NotSent };
-        let command = Kind::ResolveSend(gift::ResolveSend {
+        let command = CommandKind::ResolveSend(gift::ResolveSend {
             gift: message.gift_id,
             check_result: result.into(),
             // The provider's id of the message is not known here.
@@ -166,7 +167,7 @@ impl LeaderHandler<v1::ResolveGiftRequest> for GiftHandler {
             reported_by: operator,
             ..Default::default()
         });
-        let reply = leader.replica.commit(leader.namespace, command).await?;
+        let reply = leader.replica.commit_enum_style_command(leader.namespace, command).await?;
         Ok(v1::ResolveGiftResponse { gift: reply.gift.map(convert::gift_to_proto) })
     }
 }
@@ -179,22 +180,22 @@ impl GiftHandler {
         gift_id: &str,
     ) -> Result<(String, &Partition), Error> {
         let mut v = Violations::new();
-        let namespace = v.check_namespace("namespace", namespace.to_owned());
+        let namespace = v.check_namespace_or_default("namespace", namespace.to_owned());
         check_gift_id(&mut v, gift_id);
-        v.finish(())?;
+        v.into_result(())?;
         let partition = self.node.partition_of(&namespace, gift_id);
         Ok((namespace, partition))
     }
 }
 
 pub(super) fn require_valid_gift_id(gift_id: &str) -> Result<(), Error> {
-    Violations::collect(|v| check_gift_id(v, gift_id))
+    Violations::run_checks(|v| check_gift_id(v, gift_id))
 }
 
 /// Validates the id, and returns the gift with a linearizable read. An empty `sender_id` matches every gift.
 pub(super) async fn find_gift(leader: LeaderContext<'_>, id: &str, sender_id: &str) -> Result<Gift, Error> {
     require_valid_gift_id(id)?;
-    let stored = leader.replica.point_read_linearizable(|rows| gift::get(rows, leader.namespace, id)).await?;
+    let stored = leader.replica.small_read_linearizable(|rows| gift::get(rows, leader.namespace, id)).await?;
     require_sender(leader.replica, stored, sender_id)
 }
 

@@ -40,7 +40,7 @@ use node::partition::Partition;
 pub use after_restore::pre_restore_secrets;
 pub(crate) use backfill::run as backfill_older_gifts;
 pub(crate) use convert::channel_to_proto;
-pub(crate) use link::{code_hash, split_namespace};
+pub(crate) use link::{code_hash, split_namespace_and_token};
 pub use people::KakaoDirectory;
 pub(crate) use people::{Contact, parse_contact};
 pub(crate) use privacy::retention::run as delete_ended;
@@ -76,6 +76,6 @@ pub(crate) fn register_queries(node: &Node) {
     rpc::pagination::register_list::<list::GiftsNeedingReview>(node);
     rpc::pagination::register_list::<find::GiftsByPhone>(node);
     rpc::pagination::register_list::<find::GiftsByEmail>(node);
-    node.queries().serve::<find::GiftByHashQuery>();
-    node.queries().serve::<summary::CountGiftsQuery>();
+    node.queries().register::<find::GiftByHashQuery>();
+    node.queries().register::<summary::CountGiftsQuery>();
 }

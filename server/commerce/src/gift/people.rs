@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use domain::gift::{NAME_CHARS_MAX, Party, is_email, is_phone, is_push_token};
-use input::text::normalize_ascii;
+use domain::gift::{NAME_CHARS_MAX, Party, is_e164_phone, is_email, is_push_token};
+use input::text::fold_lookalikes_and_trim;
 use input::time::DEFAULT_ZONE;
 use node::time::zones::TimeZones;
 use node::validate::Violations;
@@ -44,7 +44,7 @@ impl KakaoDirectory {
         Ok(())
     }
 
-    pub(super) fn resolve(&self, id: &str) -> Result<String, String> {
+    pub(super) fn address_of(&self, id: &str) -> Result<String, String> {
         let Some(file) = &self.0 else {
             return Err("expected no Kakao id: gift.kakao_directory is not set on this node".to_owned());
         };
@@ -54,7 +54,7 @@ impl KakaoDirectory {
 }
 
 /// Validates a sender or recipient, and returns the normalized form that is stored.
-pub(crate) fn check_party(
+pub(crate) fn check_and_normalize_party(
     v: &mut Violations,
     field: &str,
     given: v1::Party,
@@ -72,7 +72,7 @@ pub(crate) fn check_party(
     };
     let kakao = match given.kakao.trim() {
         "" => String::new(),
-        id => directory.resolve(id).unwrap_or_else(|expected| {
+        id => directory.address_of(id).unwrap_or_else(|expected| {
             v.push(&path("kakao"), expected);
             String::new()
         }),
@@ -84,7 +84,7 @@ pub(crate) fn check_party(
     v.require(given.push_token.is_empty() || is_push_token(&given.push_token), &path("push_token"), || {
         "expected at most 512 characters of printable ASCII, or none".into()
     });
-    let zone = if normalize_ascii(&given.time_zone).is_empty() { DEFAULT_ZONE } else { &given.time_zone };
+    let zone = if fold_lookalikes_and_trim(&given.time_zone).is_empty() { DEFAULT_ZONE } else { &given.time_zone };
     let zone = match zones.find_zone(zone) {
         Ok((name, _)) => name,
         Err(error) => {
@@ -98,7 +98,7 @@ pub(crate) fn check_party(
     v.require(matches!(language.as_str(), "ko" | "en"), &path("language"), || "expected ko or en".into());
     let party = Party {
         id: given.id,
-        name: v.check_name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
+        name: v.check_and_normalize_name(&path("name"), &given.name, 0..=NAME_CHARS_MAX),
         phone,
         kakao,
         email,
@@ -123,10 +123,11 @@ pub(crate) fn apply_changes(
     zones: &TimeZones,
     directory: &KakaoDirectory,
 ) -> Party {
-    let or_stored = |given: String, stored: String| if normalize_ascii(&given).is_empty() { stored } else { given };
+    let or_stored =
+        |given: String, stored: String| if fold_lookalikes_and_trim(&given).is_empty() { stored } else { given };
     let keeps_addresses = [&given.phone, &given.kakao, &given.email, &given.push_token]
         .iter()
-        .all(|address| normalize_ascii(address).is_empty());
+        .all(|address| fold_lookalikes_and_trim(address).is_empty());
     // A caller may send back the value from a response. That is a resolved address and not an id, so do not resolve it
     // again.
     let kept_kakao = if keeps_addresses || given.kakao == stored.kakao { stored.kakao } else { String::new() };
@@ -140,7 +141,7 @@ pub(crate) fn apply_changes(
         time_zone: or_stored(given.time_zone, stored.time_zone),
         language: or_stored(given.language, stored.language),
     };
-    let party = check_party(v, field, given, zones, directory);
+    let party = check_and_normalize_party(v, field, given, zones, directory);
     // Unchanged addresses are not validated again, because they may predate the current rules.
     let party = if keeps_addresses {
         Party { phone: stored.phone, email: stored.email, push_token: stored.push_token, ..party }
@@ -153,7 +154,7 @@ pub(crate) fn apply_changes(
 /// Normalizes a phone number to E.164, or returns `None` if it is invalid. The default country is Korea. Empty input
 /// stays empty.
 fn normalize_phone(given: &str) -> Option<String> {
-    input::contact::normalize_phone(given).filter(|phone| phone.is_empty() || is_phone(phone))
+    input::contact::normalize_phone(given).filter(|phone| phone.is_empty() || is_e164_phone(phone))
 }
 
 /// Normalizes an e-mail address, or returns `None` if it is invalid. Empty input stays empty.
@@ -244,8 +245,8 @@ mod tests {
             ..v1::Party::default()
         };
         let mut v = Violations::new();
-        check_party(&mut v, "recipient", given, &TimeZones::bundled(), &KakaoDirectory::default());
-        let error = v.finish(()).expect_err("refused").to_string();
+        check_and_normalize_party(&mut v, "recipient", given, &TimeZones::bundled(), &KakaoDirectory::default());
+        let error = v.into_result(()).expect_err("refused").to_string();
         for field in ["name", "phone", "kakao", "email", "push_token", "time_zone", "language"] {
             assert!(error.contains(&format!("recipient.{field}")), "{field}: {error}");
         }
@@ -275,7 +276,7 @@ mod tests {
                 &TimeZones::bundled(),
                 &KakaoDirectory::default(),
             );
-            v.finish(()).map(|()| party).expect("allowed")
+            v.into_result(()).map(|()| party).expect("allowed")
         };
         let name = "이종각".to_owned();
         assert_eq!(change(v1::Party { name: name.clone(), ..v1::Party::default() }), Party { name, ..stored.clone() });
@@ -299,7 +300,7 @@ mod tests {
             &TimeZones::bundled(),
             &KakaoDirectory::default(),
         );
-        assert_eq!(v.finish(party).expect("allowed").email, stored.email);
+        assert_eq!(v.into_result(party).expect("allowed").email, stored.email);
     }
 
     #[test]
@@ -307,15 +308,15 @@ mod tests {
         let file = tempfile::NamedTempFile::new().expect("a file");
         std::fs::write(file.path(), "ryan = \"kakao-uid-1\"\n").expect("written");
         let directory = KakaoDirectory::open(Some(file.path())).expect("a directory");
-        assert_eq!(directory.resolve("ryan").as_deref(), Ok("kakao-uid-1"));
-        assert!(directory.resolve("apeach").is_err());
+        assert_eq!(directory.address_of("ryan").as_deref(), Ok("kakao-uid-1"));
+        assert!(directory.address_of("apeach").is_err());
         std::fs::write(file.path(), "ryan = 7").expect("written");
         assert!(
             KakaoDirectory::open(Some(file.path())).expect_err("no text").to_string().contains("gift.kakao_directory")
         );
-        assert!(directory.reload().is_err() && directory.resolve("ryan").is_ok());
+        assert!(directory.reload().is_err() && directory.address_of("ryan").is_ok());
         std::fs::write(file.path(), "apeach = \"kakao-uid-2\"\n").expect("written");
         directory.reload().expect("reloaded");
-        assert!(directory.resolve("ryan").is_err() && directory.resolve("apeach").is_ok());
+        assert!(directory.address_of("ryan").is_err() && directory.address_of("apeach").is_ok());
     }
 }

@@ -5,15 +5,15 @@
 //! or transferring it requires. It is derived from `holder_number`, which grows with each new link.
 
 use bytes::Bytes;
-use domain::Kind;
+use domain::CommandKind;
 use domain::gift::{self, Gift, GiftSecrets, Party, State};
 use domain::gifticon::Code;
 use domain::product::CodeForm;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::replica::routing;
-use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
+use node::security::api_keys::{SHOP_CHARS_MAX, shop_from_key_or_request};
 use node::security::vault::Vault;
 use node::validate::Violations;
 use node::wire::timestamp_to_proto;
@@ -43,13 +43,13 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
         // The caller has the link, so it was sent. Accepting or transferring the gift records that.
         if gift.state() == State::SendUnknown
-            && gift.is_valid_at(now)
+            && gift.expires_after(now)
             && partition.feature_level_for_writes() >= LEVEL_0_5
         {
             gift.state = State::Sent.into();
         }
         let was_transferred = !gift.is_current_link(&token.hash);
-        let code = match was_transferred || gift.state() != State::Accepted || !gift.is_valid_at(now) {
+        let code = match was_transferred || gift.state() != State::Accepted || !gift.expires_after(now) {
             true => String::new(),
             false => decrypt_code(vault, namespace, &gift)?,
         };
@@ -76,8 +76,8 @@ impl LeaderHandler<v1::AcceptGiftRequest> for GiftHandler {
             // A duplicate request, such as a double click.
             State::Accepted => gift,
             _ => {
-                let command = Kind::Accept(gift::Accept { link_hash: token.hash, request_id: Bytes::new() });
-                partition.commit(namespace, command).await?.gift.unwrap_or_default()
+                let command = CommandKind::Accept(gift::Accept { link_hash: token.hash, request_id: Bytes::new() });
+                partition.commit_enum_style_command(namespace, command).await?.gift.unwrap_or_default()
             }
         };
         let code = decrypt_code(vault, namespace, &accepted)?;
@@ -95,8 +95,14 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
         let LeaderContext { replica: partition, namespace, .. } = leader;
         let vault = self.node.commerce_vault()?;
         let token = link::parse_token(vault, namespace, &message.token)?;
-        let to = Violations::collect(|v| {
-            people::check_party(v, "to", message.to.unwrap_or_default(), self.node.time_zones(), &self.kakao_directory)
+        let to = Violations::run_checks(|v| {
+            people::check_and_normalize_party(
+                v,
+                "to",
+                message.to.unwrap_or_default(),
+                self.node.time_zones(),
+                &self.kakao_directory,
+            )
         })?;
         let gift = self.read_as_holder(partition, namespace, &token, &message.nonce).await?;
         if have_common_address(&to, gift.recipient()) {
@@ -104,15 +110,15 @@ impl LeaderHandler<v1::TransferGiftRequest> for GiftHandler {
             return Err(Error::invalid("to", "expected a person other than the gift's current holder"));
         }
         let attempt = |_| {
-            let command = Kind::Transfer(gift::Transfer {
+            let command = CommandKind::Transfer(gift::Transfer {
                 link_hash: token.hash.clone(),
                 request_id: Bytes::new(),
                 to: Some(to.clone()),
                 secrets: Some(random_secrets(vault, namespace, &gift)),
             });
-            partition.commit(namespace, command)
+            partition.commit_enum_style_command(namespace, command)
         };
-        let gift = collisions::retry_with_new_secret(attempt).await?.gift.unwrap_or_default();
+        let gift = collisions::retry_on_secret_collision(attempt).await?.gift.unwrap_or_default();
         Ok(v1::TransferGiftResponse { gift: Some(convert::recipient_view(gift)) })
     }
 }
@@ -124,19 +130,22 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::RedeemGiftRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = self.node.commerce_vault()?;
         let mut v = Violations::new();
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        let shop = shop_of_call(self.node.api_keys().key_if_shop_role(call.api_key_id())?.as_ref(), &message.shop)?;
-        let shop = v.check_name("shop", &shop, 1..=SHOP_CHARS_MAX);
-        let terminal_secret = input::text::normalize_ascii(&message.terminal_secret);
+        let shop = shop_from_key_or_request(
+            self.node.api_keys().key_if_shop_role(call.api_key_id())?.as_ref(),
+            &message.shop,
+        )?;
+        let shop = v.check_and_normalize_name("shop", &shop, 1..=SHOP_CHARS_MAX);
+        let terminal_secret = input::text::fold_lookalikes_and_trim(&message.terminal_secret);
         let code = match rpc::codes::parse(&message.code) {
             Ok(code) => code,
             Err(error) => {
                 v.push("code", error.to_string());
-                return v.finish(v1::RedeemGiftResponse::default());
+                return v.into_result(v1::RedeemGiftResponse::default());
             }
         };
         let message = v1::RedeemGiftRequest {
@@ -148,15 +157,15 @@ impl AnyNodeHandler<v1::RedeemGiftRequest> for GiftHandler {
         };
         // A forwarded request may carry a node's proof that it has already authenticated the terminal.
         let is_terminal_authenticated = terminal::check_fields_and_proof(&mut v, vault, &message, &code);
-        v.finish(())?;
+        v.into_result(())?;
         let at_terminal = !message.terminal.is_empty();
         // A code of digits is short enough to guess, so it needs a terminal, whose attempts are limited.
         if !at_terminal && code.form == CodeForm::Digits {
             let partition = self.node.partition_of_hash_slot(code.hash_slot).number();
-            return Err(Error::Domain { partition, refusal: domain::Refusal::terminal_not_authenticated() });
+            return Err(Error::BusinessRefused { partition, refusal: domain::Refusal::terminal_not_authenticated() });
         }
         match at_terminal && !is_terminal_authenticated {
-            true => self.redeem_at_terminal(message, namespace, request_id, code, call).await,
+            true => self.authenticate_terminal_and_redeem(message, namespace, request_id, code, call).await,
             false => self.redeem_code(message, namespace, request_id, code, call).await,
         }
     }
@@ -170,7 +179,7 @@ impl GiftHandler {
         namespace: &str,
         request_id: Bytes,
         code: Code,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = self.node.commerce_vault()?;
         let partition = self.node.partition_of_hash_slot(code.hash_slot);
@@ -201,14 +210,15 @@ impl GiftHandler {
     ) -> Result<Gift, Error> {
         let stored = partition.read_linearizable(|rows| gift::get_by_link_hash(rows, namespace, &token.hash)).await?;
         let gift = stored.ok_or_else(|| not_found(partition.number(), "link"))?;
-        let stale = |what| Error::Domain { partition: partition.number(), refusal: domain::Refusal::stale_link(what) };
+        let stale =
+            |what| Error::BusinessRefused { partition: partition.number(), refusal: domain::Refusal::stale_link(what) };
         if !gift.is_current_link(&token.hash) {
             return Err(stale("link"));
         }
         if !self
             .node
             .commerce_vault()?
-            .is_valid_token(&nonce_context(namespace, &gift.id, gift.holder_number.to_string().as_str()), nonce)
+            .is_valid_signature(&nonce_context(namespace, &gift.id, gift.holder_number.to_string().as_str()), nonce)
         {
             return Err(stale("nonce"));
         }
@@ -224,7 +234,7 @@ fn have_common_address(one: &Party, other: &Party) -> bool {
 /// Returns the recipient's view at `now`. A gift past its expiry is shown as expired even if its expiry trigger has not
 /// fired yet.
 fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
-    let expired = gift.state().is_held_by_recipient() && !gift.is_valid_at(now);
+    let expired = gift.state().is_held_by_recipient() && !gift.expires_after(now);
     let mut view = convert::recipient_view(gift);
     if expired {
         view.state = v1::GiftState::Expired.into();
@@ -244,7 +254,7 @@ fn nonce_context<'a>(namespace: &'a str, gift_id: &'a str, holder_number: &'a st
 /// Returns the nonce of the gift's current holder. A transfer changes it, so the pages of an earlier holder stop
 /// working.
 fn holder_nonce(vault: &Vault, namespace: &str, gift: &Gift) -> String {
-    vault.signed_token(&nonce_context(namespace, &gift.id, &gift.holder_number.to_string()))
+    vault.signature_of(&nonce_context(namespace, &gift.id, &gift.holder_number.to_string()))
 }
 
 /// Generates a random link and code for a gift. Both contain the gift's hash slot.

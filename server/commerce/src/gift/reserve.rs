@@ -2,8 +2,8 @@
 
 use domain::gift::{self, Gift, State};
 use domain::payment::{self, Payment};
-use domain::{Kind, Reason, Reply};
-use node::admission::TriggerIntake;
+use domain::{CommandKind, Reason, Reply};
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use node::partition::Replica;
 use node::validate::Violations;
@@ -30,11 +30,17 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
         v.check_trigger_id("product_id", &message.product_id);
         let sender = message.sender.clone().unwrap_or_default();
         v.check_trigger_id("sender.id", &sender.id);
-        let sender = people::check_party(&mut v, "sender", sender, self.node.time_zones(), &self.kakao_directory);
+        let sender =
+            people::check_and_normalize_party(&mut v, "sender", sender, self.node.time_zones(), &self.kakao_directory);
         let recipient = message.recipient.clone().unwrap_or_default();
-        let recipient =
-            people::check_party(&mut v, "recipient", recipient, self.node.time_zones(), &self.kakao_directory);
-        let greeting = v.check_multiline_text("message", &message.message, gift::MESSAGE_CHARS_MAX);
+        let recipient = people::check_and_normalize_party(
+            &mut v,
+            "recipient",
+            recipient,
+            self.node.time_zones(),
+            &self.kakao_directory,
+        );
+        let greeting = v.check_and_normalize_multiline("message", &message.message, gift::MESSAGE_CHARS_MAX);
         let (send_at, local) =
             convert::resolve_send_time(&mut v, message.send.clone(), &recipient.time_zone, self.node.time_zones());
         let authorization = message.payment.clone().unwrap_or_default();
@@ -46,9 +52,9 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             "payment.provider",
             || format!("expected {TOSS_PROVIDER}, or none"),
         );
-        if let Err(error) = v.finish(()) {
+        if let Err(error) = v.into_result(()) {
             // This may be a retry of a request that was accepted, and paid, before a validation rule was added.
-            let stored = partition.point_read_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
+            let stored = partition.small_read_local(|rows| gift::get(rows, namespace, &message.gift_id))?;
             stored.filter(|gift| gift.reservation_fingerprint == request_fingerprint(&message)).ok_or(error)?;
         }
         let product = self.products.product_for_gift(namespace, &message.product_id, call).await?;
@@ -70,14 +76,15 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
             payment: Some(payment),
         };
         // Subscribe before proposing, so that no change is missed.
-        let changes = partition.published_state().record_watchers().watch(namespace, &gift::watch_id(&message.gift_id));
+        let changes =
+            partition.published_state().business_record_watchers().watch(namespace, &gift::watch_id(&message.gift_id));
         let reply = self.commit_reservation(leader, command).await?;
         let receipt = convert::commit_receipt(partition.number(), &reply);
         let read = || read_gift_and_payment(partition, namespace, &message.gift_id);
         let is_unpaid = |gift: &Option<Gift>| gift.as_ref().is_some_and(|gift| gift.state() == State::PendingPayment);
         // If the provider could not be reached, apply has deleted the unpaid gift.
         let (Some(gift), payment) = await_payment(partition, call, changes, read, is_unpaid).await? else {
-            return Err(Error::PaymentNotReached { partition: partition.number() });
+            return Err(Error::PaymentProviderNotReached { partition: partition.number() });
         };
         Ok(v1::ReserveResponse {
             warnings: Vec::from_iter(warnings::refund_deadline_warning(
@@ -97,19 +104,20 @@ impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
     /// written differently is recognized here, by comparing it with the stored gift.
     async fn commit_reservation(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new gift counts as one trigger against the namespace's quota, and a retry as none.
         let _quota_reservation = intake
             .reserve_quota(|rows| Ok(gift::get(rows, leader.namespace, &command.gift_id)?.is_none().into()))
             .await?;
-        let result = leader.replica.commit(leader.namespace, Kind::Reserve(command.clone())).await;
-        if matches!(&result, Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
+        let result =
+            leader.replica.commit_enum_style_command(leader.namespace, CommandKind::Reserve(command.clone())).await;
+        if matches!(&result, Err(Error::BusinessRefused { refusal, .. }) if refusal.reason() == Reason::AlreadyExists)
             && let (Some(gift), Some(payment)) =
                 read_gift_and_payment(leader.replica, leader.namespace, &command.gift_id)?
             && matches_stored(&command, &gift, &payment)
         {
             command.reservation_fingerprint = gift.reservation_fingerprint;
-            return leader.replica.commit(leader.namespace, Kind::Reserve(command)).await;
+            return leader.replica.commit_enum_style_command(leader.namespace, CommandKind::Reserve(command)).await;
         }
         result
     }
@@ -131,7 +139,7 @@ fn read_gift_and_payment(
     namespace: &str,
     id: &str,
 ) -> Result<(Option<Gift>, Option<Payment>), Error> {
-    partition.point_read_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
+    partition.small_read_local(|rows| Ok((gift::get(rows, namespace, id)?, payment::get(rows, namespace, id)?)))
 }
 
 /// Returns the hash of a request as it was sent, by which retries are recognized.

@@ -3,7 +3,7 @@
 use domain::gift::{self, Gift, State};
 use domain::triggers::GIFT_SEND_TOPIC;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::metrics::gauges;
@@ -25,13 +25,13 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::SummarizeGiftsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SummarizeGiftsResponse, Error> {
         let mut v = Violations::new();
         let from_ms = message.send_from.map_or(0, |time| timestamp_from_proto(&mut v, "send_from", &time).as_millis());
         let to_ms = message.send_to.map_or(u64::MAX, |time| timestamp_from_proto(&mut v, "send_to", &time).as_millis());
         let mut page = PageStart::parse_token(&mut v, "page_token", &message.page_token, self.node.partitions().len());
-        v.finish(())?;
+        v.into_result(())?;
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         let mut summary = v1::SummarizeGiftsResponse::default();
         let time_reserve = call.time_left() / 2;
@@ -40,7 +40,7 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
                 summary.next_page_token = page_token_of(&page);
                 break;
             }
-            let query = CountGiftsQuery { namespace: namespace.to_owned(), after: page.after, from_ms, to_ms };
+            let query = CountGiftsQuery { namespace: namespace.to_owned(), after_gift_id: page.after, from_ms, to_ms };
             let part = self.node.query_partition(partition, &query, call).await?;
             let v1::SummarizeGiftsResponse {
                 due,
@@ -72,7 +72,7 @@ pub(super) struct CountGiftsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
-    after: String,
+    after_gift_id: String,
     #[prost(uint64, tag = "3")]
     from_ms: u64,
     #[prost(uint64, tag = "4")]
@@ -88,8 +88,8 @@ impl Query for CountGiftsQuery {
         let namespace = &self.namespace;
         let period = self.from_ms..self.to_ms;
         // The result has the id of each examined gift, and the gift itself only if its send time is in the period.
-        let gifts =
-            replica.read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after, GIFTS_PER_READ))?;
+        let gifts = replica
+            .read_local(|rows| gift::list_in_period(rows, namespace, &period, &self.after_gift_id, GIFTS_PER_READ))?;
         let next_page_token = gifts.get(GIFTS_PER_READ - 1).map(|(id, _)| id.clone()).unwrap_or_default();
         let mut summary = v1::SummarizeGiftsResponse { next_page_token, ..Default::default() };
         for gift in gifts.iter().filter_map(|(_, gift)| gift.as_ref()) {
@@ -126,12 +126,12 @@ pub fn write_gauges(page: &mut gauges::MetricsPage, node: &Node) {
         "bosingak_gifts_total",
         "Gifts by the final state of their sending, on every replica. Labels: namespace, partition, state.",
     );
-    for partition in node.partitions().iter().filter_map(Partition::complete_replica) {
-        for topic in partition.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
+    for replica in node.partitions().iter().filter_map(Partition::usable_replica) {
+        for topic in replica.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
             for (state, count) in
-                partition.point_read_local(|rows| gift::send_outcome_counts(rows, &topic.namespace)).unwrap_or_default()
+                replica.small_read_local(|rows| gift::send_outcome_counts(rows, &topic.namespace)).unwrap_or_default()
             {
-                let number = partition.number().to_string();
+                let number = replica.number().to_string();
                 let namespace = topic.namespace.clone();
                 page.add_sample(
                     &[("namespace", namespace), ("partition", number), ("state", state.name().into())],

@@ -31,7 +31,7 @@ impl LeaderHandler<v1::ResendGiftRequest> for GiftHandler {
         let corrected = phone.is_some();
         let SupportResult { gift, receipt, replayed } = match phone {
             Some(phone) => self.correct_phone(leader, command, phone).await?,
-            None => collisions::retry_with_new_secret(|_| self.resend(leader, command.clone())).await?,
+            None => collisions::retry_on_secret_collision(|_| self.resend(leader, command.clone())).await?,
         };
         Ok(v1::ResendGiftResponse { gift: Some(gift), receipt: Some(receipt), replayed, corrected })
     }
@@ -41,7 +41,7 @@ impl GiftHandler {
     /// Commits a resend. The gift gets a new link and code if the key that encrypted its old ones was lost.
     async fn resend(&self, leader: LeaderContext<'_>, mut command: SupportCommand) -> Result<SupportResult, Error> {
         let stored =
-            leader.replica.point_read_linearizable(|rows| gift::get(rows, leader.namespace, &command.gift_id)).await?;
+            leader.replica.small_read_linearizable(|rows| gift::get(rows, leader.namespace, &command.gift_id)).await?;
         if let Some(gift) = stored.filter(gift::Gift::is_link_lost_in_restore) {
             command.secrets = Some(random_secrets(self.node.commerce_vault()?, leader.namespace, &gift));
         }
@@ -66,11 +66,11 @@ impl GiftHandler {
             let correction = PhoneCorrection {
                 phone: phone.clone(),
                 secrets: Some(random_secrets(vault, leader.namespace, &gift)),
-                checksum,
+                phone_checksum: checksum,
             };
             commit(leader, SupportCommand { kind: Some(SupportAction::CorrectPhone(correction)), ..command.clone() })
         };
-        collisions::retry_with_new_secret(attempt).await
+        collisions::retry_on_secret_collision(attempt).await
     }
 }
 
@@ -89,7 +89,7 @@ impl LeaderHandler<v1::RefundGiftRequest> for GiftHandler {
 
 fn support_command(kind: SupportAction, gift_id: String, request_id: &str) -> Result<SupportCommand, Error> {
     require_valid_gift_id(&gift_id)?;
-    let request = Violations::collect(|v| v.parse_request_id("request_id", request_id))?;
+    let request = Violations::run_checks(|v| v.parse_request_id("request_id", request_id))?;
     // The expected version 0 matches any version.
     Ok(SupportCommand { gift_id, request_id: request, expected_version: 0, kind: Some(kind), secrets: None })
 }
@@ -102,7 +102,7 @@ struct SupportResult {
 }
 
 async fn commit(leader: LeaderContext<'_>, command: SupportCommand) -> Result<SupportResult, Error> {
-    let CommandOutcome { answer, replayed, log_index, time } =
+    let CommandOutcome { answer, replayed, log_index, decided_at_ms: time } =
         leader.replica.commit_business_command::<GiftSupportBusiness>(leader.namespace, command).await?;
     let decided = Some(proto_time(time));
     let receipt = v1::GiftReceipt { partition: leader.replica.number(), log_index, decided };

@@ -13,8 +13,8 @@ use bytes::Bytes;
 use domain::gifticon::Code;
 use domain::product::CodeForm;
 use domain::shop::{self, AttemptDecisionKind, CountAttempt, ForgetAttempt};
-use domain::{Kind, Reason, Refusal};
-use node::call::Call;
+use domain::{CommandKind, Reason, Refusal};
+use node::call::CallContext;
 use node::error::Error;
 use node::metrics::{self, RedeemAttempt};
 use node::partition::Partition;
@@ -51,7 +51,7 @@ pub(crate) fn check_fields_and_proof(
         (1..=SECRET_BYTES_MAX).contains(&message.terminal_secret.len()) || !message.counted.is_empty();
     v.require(has_credentials, "terminal_secret", || "expected the secret that AddTerminal returned".to_owned());
     let has_valid_proof =
-        !message.counted.is_empty() && vault.is_valid_token(&proof_inputs(message, code), &message.counted);
+        !message.counted.is_empty() && vault.is_valid_signature(&proof_inputs(message, code), &message.counted);
     v.require(has_valid_proof || message.counted.is_empty(), "counted", || {
         "expected no value: only nodes set this field".to_owned()
     });
@@ -66,13 +66,13 @@ fn proof_inputs<'a>(message: &'a v1::RedeemGiftRequest, code: &'a Code) -> [&'a 
 impl GiftHandler {
     /// Redeems a code at a terminal. The leader of the shop's partition authenticates the terminal and counts the
     /// attempt.
-    pub(crate) async fn redeem_at_terminal(
+    pub(crate) async fn authenticate_terminal_and_redeem(
         &self,
         message: v1::RedeemGiftRequest,
         namespace: &str,
         request_id: Bytes,
         code: Code,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::RedeemGiftResponse, Error> {
         let vault = self.node.commerce_vault()?;
         let partition = self.node.partition_of(namespace, &message.shop);
@@ -85,7 +85,7 @@ impl GiftHandler {
         let shop = message.shop.clone();
         let terminal = message.terminal.clone();
         let with_proof = v1::RedeemGiftRequest {
-            counted: vault.signed_token(&proof_inputs(&message, &code)),
+            counted: vault.signature_of(&proof_inputs(&message, &code)),
             terminal_secret: String::new(),
             ..message
         };
@@ -96,18 +96,22 @@ impl GiftHandler {
                 namespace,
                 request_id,
                 code,
-                Call::with_timeout(call.time_left()).with_api_key_id(call.api_key_id()),
+                CallContext::with_timeout(call.time_left()).with_api_key_id(call.api_key_id()),
             )
             .await;
         let is_wrong_code = result.as_ref().is_err_and(is_no_such_code);
-        metrics::record_redeem_attempt(if is_wrong_code { RedeemAttempt::WrongCode } else { RedeemAttempt::Right });
+        metrics::record_redeem_attempt(if is_wrong_code {
+            RedeemAttempt::WrongCode
+        } else {
+            RedeemAttempt::CorrectOrUndisclosed
+        });
         if let Some(attempt_number) = attempt_number.filter(|_| !is_wrong_code) {
-            let forget = Kind::ForgetTerminalAttempt(ForgetAttempt {
+            let forget = CommandKind::ForgetTerminalAttempt(ForgetAttempt {
                 shop: shop.clone(),
                 terminal: terminal.clone(),
                 attempt_number,
             });
-            if let Err(error) = partition.commit(namespace, forget).await {
+            if let Err(error) = partition.commit_enum_style_command(namespace, forget).await {
                 tracing::warn!(shop, terminal, %error, "a valid attempt stays counted as a failure for an hour");
             }
         }
@@ -128,7 +132,7 @@ impl GiftHandler {
         let shop = &message.shop;
         let terminal = &message.terminal;
         let secret = secret_hash(vault, namespace, shop, terminal, &message.terminal_secret);
-        let reject = |refusal| Err(Error::Domain { partition: partition.number(), refusal });
+        let reject = |refusal| Err(Error::BusinessRefused { partition: partition.number(), refusal });
         // Only numeric codes can be guessed. For any other, a read authenticates the terminal, without a log entry.
         if code.form != CodeForm::Digits {
             let (stored, now) = partition
@@ -151,12 +155,12 @@ impl GiftHandler {
             code_hash: code_hash(vault, namespace, &code.text),
             request_id: request_id.clone(),
         };
-        let result = partition.commit(namespace, Kind::CountTerminalAttempt(count)).await;
+        let result = partition.commit_enum_style_command(namespace, CommandKind::CountTerminalAttempt(count)).await;
         let result = result.inspect_err(|error| match error {
-            Error::Domain { refusal, .. } if refusal.reason() == Reason::TerminalLocked => {
+            Error::BusinessRefused { refusal, .. } if refusal.reason() == Reason::TerminalLocked => {
                 metrics::record_redeem_attempt(RedeemAttempt::Locked)
             }
-            Error::Domain { refusal, .. } if refusal.reason() == Reason::TerminalNotAuthenticated => {
+            Error::BusinessRefused { refusal, .. } if refusal.reason() == Reason::TerminalNotAuthenticated => {
                 metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
             }
             _ => {}
@@ -167,7 +171,7 @@ impl GiftHandler {
             tracing::warn!(namespace, shop, terminal, "a terminal is locked after ten failed attempts within an hour");
         }
         match decision.kind() {
-            AttemptDecisionKind::Admitted => Ok(Some(decision.attempt_number)),
+            AttemptDecisionKind::MayLookUpCode => Ok(Some(decision.attempt_number)),
             AttemptDecisionKind::WrongSecret => {
                 metrics::record_redeem_attempt(RedeemAttempt::WrongSecret);
                 reject(Refusal::terminal_not_authenticated())
@@ -180,7 +184,7 @@ impl GiftHandler {
 /// implies that it exists.
 fn is_no_such_code(error: &Error) -> bool {
     match error {
-        Error::Domain { refusal, .. } => refusal.reason() == Reason::NotFound,
+        Error::BusinessRefused { refusal, .. } => refusal.reason() == Reason::NotFound,
         Error::Remote(status) => node::wire::status::reason_of(status).as_deref() == Some("NOT_FOUND"),
         _ => false,
     }
@@ -192,7 +196,7 @@ mod tests {
 
     #[test]
     fn only_an_unknown_code_is_a_failure() {
-        let of = |refusal| Error::Domain { partition: 1, refusal };
+        let of = |refusal| Error::BusinessRefused { partition: 1, refusal };
         let used = Refusal::wrong_state(domain::gift::State::Used, domain::gift::State::Used);
         assert!(is_no_such_code(&of(Refusal::not_found("code"))));
         assert!(!is_no_such_code(&of(used.clone())));

@@ -7,11 +7,11 @@
 use axum::Router;
 use domain::{gift, keys};
 use futures::{FutureExt, Stream, TryStreamExt};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use proto::gift::v1;
 use rpc::calls::LeaderHandler;
-use rpc::grpc::watch_router;
+use rpc::grpc::server_streaming_router;
 
 use super::manage::require_sender;
 use super::{GiftHandler, convert};
@@ -32,16 +32,19 @@ impl WatchedRecord for v1::Gift {
 impl GiftHandler {
     /// Returns the gRPC route of the stream.
     pub(crate) fn watch_route(self) -> Router {
-        watch_router("/bosingak.gift.v1.GiftService/WatchGift", move |caller, mut message: v1::WatchGiftRequest| {
-            let handler = self.clone();
-            async move {
-                caller.check_namespace(&message.namespace)?;
-                // A signed-in user may watch only the gifts that they sent.
-                caller.bind_user_id(&mut message.sender_id)?;
-                Ok(handler.watch_gift(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
-            }
-            .boxed()
-        })
+        server_streaming_router(
+            "/bosingak.gift.v1.GiftService/WatchGift",
+            move |caller, mut message: v1::WatchGiftRequest| {
+                let handler = self.clone();
+                async move {
+                    caller.check_namespace_access(&message.namespace)?;
+                    // A signed-in user may watch only the gifts that they sent.
+                    caller.fill_or_check_user_id(&mut message.sender_id)?;
+                    Ok(handler.watch_gift(message)?.map_ok(|gift| v1::WatchGiftResponse { gift: Some(gift) }))
+                }
+                .boxed()
+            },
+        )
     }
 
     /// Returns a stream of the gift's current state and each change, until the gift has ended.
@@ -65,15 +68,15 @@ impl GiftHandler {
     }
 
     /// Reads the gift from the local replica, or from the leader if this node does not have it.
-    async fn read_gift(self, request: v1::GetGiftRequest, call: Call) -> Result<v1::Gift, Error> {
+    async fn read_gift(self, request: v1::GetGiftRequest, call: CallContext) -> Result<v1::Gift, Error> {
         let partition = self.node.partition_of(&request.namespace, &request.gift_id);
-        if let Some(replica) = partition.complete_replica() {
+        if let Some(replica) = partition.usable_replica() {
             let stored = replica.read_local(|rows| gift::get(rows, &request.namespace, &request.gift_id))?;
             if let Ok(gift) = require_sender(partition, stored, &request.sender_id) {
                 return Ok(convert::gift_to_proto(gift));
             }
         }
         // The future is boxed because it takes kilobytes, and an idle stream does not need it.
-        Ok(Box::pin(self.call_leader(request, call)).await?.gift.unwrap_or_default())
+        Ok(Box::pin(self.handle_or_forward_to_leader(request, call)).await?.gift.unwrap_or_default())
     }
 }

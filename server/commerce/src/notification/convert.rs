@@ -7,7 +7,7 @@ use domain::triggers::{self, Purpose};
 use node::wire::timestamp_to_proto;
 use proto::notification::v1;
 use scheduler::read::TriggerView;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 
 use super::NotificationWithTrigger;
 use crate::gift::channel_to_proto;
@@ -50,12 +50,11 @@ fn state_and_end(notification: &Notification, trigger: Option<&TriggerView>) -> 
         NotificationStatus::Obsolete => return (State::Moot, ended_at),
         NotificationStatus::Pending | NotificationStatus::Dead => {}
     }
-    // `Outcome` is the trigger's current state, whether or not it has ended.
     match trigger.map(|trigger| (trigger.state, trigger)) {
-        Some((Outcome::Scheduled | Outcome::Fired, _)) => (State::Waiting, None),
-        Some((Outcome::Retrying, _)) => (State::Retrying, None),
-        Some((Outcome::Completed, trigger)) => (State::Told, Some(trigger.receipt.decided_at.as_millis())),
-        Some((Outcome::DeadLettered | Outcome::Cancelled | Outcome::Aborted, trigger)) => {
+        Some((TriggerStatus::Scheduled | TriggerStatus::Fired, _)) => (State::Waiting, None),
+        Some((TriggerStatus::Retrying, _)) => (State::Retrying, None),
+        Some((TriggerStatus::Completed, trigger)) => (State::Told, Some(trigger.receipt.decided_at.as_millis())),
+        Some((TriggerStatus::DeadLettered | TriggerStatus::Cancelled | TriggerStatus::Aborted, trigger)) => {
             (State::Dead, Some(trigger.receipt.decided_at.as_millis()))
         }
         // The trigger's retention is over. A dead letter would have been recorded, so an executor delivered the

@@ -10,7 +10,7 @@ use node::error::{Error, not_found, unexpected_reply};
 use node::validate::Violations;
 use proto::notification::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::command::{Kind, Requeue};
+use scheduler::command::{CommandKind, Requeue};
 use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::store::{Read, StoreError};
@@ -39,7 +39,7 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
     ) -> Result<v1::ListNotificationsResponse, Error> {
         let id = &message.gift_id;
         let sender_id = &message.sender_id;
-        Violations::collect(|v| check_gift_id(v, id))?;
+        Violations::run_checks(|v| check_gift_id(v, id))?;
         let stored = leader.replica.read_linearizable(|rows| {
             let gift = gift::get(rows, leader.namespace, id)?;
             // The gift of another sender counts as not found. An empty `sender_id` matches any.
@@ -75,14 +75,14 @@ impl LeaderHandler<v1::RetryNotificationRequest> for NotificationHandler {
     ) -> Result<v1::RetryNotificationResponse, Error> {
         let parsed_id = parse_id(&message.id)?;
         let mut v = Violations::new();
-        v.require(domain::subject::parse_order(&parsed_id.subject).is_none(), "id", || {
+        v.require(domain::subject::parse_sale_and_order(&parsed_id.subject).is_none(), "id", || {
             "expected a notification of a gift; use `dead-letter requeue` for the event of an order".into()
         });
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        v.finish(())?;
+        v.into_result(())?;
         let requeue =
             Requeue { namespace: leader.namespace.to_owned(), id: message.id, request_id, ..Requeue::default() };
-        match leader.replica.commit_scheduler_command(Kind::Requeue(requeue)).await {
+        match leader.replica.commit_scheduler_command(CommandKind::Requeue(requeue)).await {
             // The trigger has moved out of the dead letters.
             Ok(Reply::Moved(_)) => {}
             Ok(other) => return Err(unexpected_reply("Requeue", other)),
@@ -123,6 +123,6 @@ fn with_trigger(
     notification: Notification,
 ) -> Result<NotificationWithTrigger, StoreError> {
     let id = triggers::id(gift_id, Purpose::Notify, notification.trigger_number);
-    let trigger = read::get(rows, namespace, &id)?;
+    let trigger = read::get_trigger(rows, namespace, &id)?;
     Ok(NotificationWithTrigger { notification, trigger })
 }

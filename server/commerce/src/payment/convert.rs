@@ -25,7 +25,7 @@ pub(crate) fn payment_to_proto(payment: Payment) -> v1::Payment {
         refunded_at: optional_proto_time(payment.refunded_at),
         refunded_won: payment.refunded_won(),
         // `owed_won` is the refund that is in progress or has failed. `owed_next_won` is requested after that one.
-        owed_won: payment.owed_refund_won().saturating_sub(payment.queued_refund_won),
+        owed_won: payment.total_owed_refund_won().saturating_sub(payment.queued_refund_won),
         owed_next_won: payment.queued_refund_won,
         whole_refund_only: payment.rejects_partial_refunds(),
         refundable_until: optional_proto_time(payment.refundable_until),

@@ -1,7 +1,7 @@
 //! Lists payments across partitions.
 
 use domain::{payment, sale};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};
 use proto::payment::v1;
 use rpc::calls::AnyNodeHandler;
@@ -15,7 +15,7 @@ impl AnyNodeHandler<v1::ListPaymentsRequest> for PaymentHandler {
         &self,
         namespace: &str,
         message: v1::ListPaymentsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListPaymentsResponse, Error> {
         v1::PaymentState::try_from(message.state)
             .map_err(|_| Error::invalid("state", format!("expected a payment state, got {}", message.state)))?;

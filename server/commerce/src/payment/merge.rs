@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use domain::payment::{self, RetryRefund};
 use domain::review::ReviewList;
-use domain::{Kind, sale};
+use domain::{CommandKind, sale};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const ORDERS_PER_READ: usize = 100;
@@ -16,7 +16,7 @@ const ORDERS_PER_READ: usize = 100;
 /// Makes one pass over the orders that need manual review, once this node leads the partition.
 pub(crate) async fn run(partition: Partition) {
     loop {
-        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(replica) = partition.replica_if_leader() else { continue };
         match merge_in_all_orders(&replica).await {
             // One successful pass is enough, so the task stays idle from now on.
@@ -30,17 +30,19 @@ pub(crate) async fn run(partition: Partition) {
 
 async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
     let namespaces =
-        replica.point_read_linearizable(|rows| ReviewList::Orders.count_by_namespace(rows, usize::MAX)).await?;
+        replica.small_read_linearizable(|rows| ReviewList::Orders.count_by_namespace(rows, usize::MAX)).await?;
     for namespace in namespaces.keys() {
-        let mut after = String::new();
+        let mut after_order_id = String::new();
         loop {
             let orders = replica
-                .point_read_linearizable(|rows| sale::orders_in_review(rows, namespace, &after, ORDERS_PER_READ))
+                .small_read_linearizable(|rows| {
+                    sale::orders_in_review(rows, namespace, &after_order_id, ORDERS_PER_READ)
+                })
                 .await?;
             let Some(last) = orders.last() else { break };
-            after = last.qualified_id();
+            after_order_id = last.sale_and_order_id();
             for order in &orders {
-                merge_refunds_of(replica, namespace, order.qualified_id()).await?;
+                merge_refunds_of(replica, namespace, order.sale_and_order_id()).await?;
             }
         }
     }
@@ -48,12 +50,12 @@ async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
 }
 
 async fn merge_refunds_of(replica: &Replica, namespace: &str, payment_id: String) -> Result<(), Error> {
-    let stored = replica.point_read_local(|rows| payment::get(rows, namespace, &payment_id))?;
+    let stored = replica.small_read_local(|rows| payment::get(rows, namespace, &payment_id))?;
     if stored.is_some_and(|payment| payment.can_merge_refunds()) {
         // Applying this retry merges the refunds.
         let command =
             RetryRefund { payment: payment_id.clone(), operator: "the cluster".to_owned(), ..RetryRefund::default() };
-        replica.commit(namespace, Kind::RetryRefund(command)).await?;
+        replica.commit_enum_style_command(namespace, CommandKind::RetryRefund(command)).await?;
         tracing::info!(namespace, payment = payment_id, "one full refund replaces a partial refund that failed");
     }
     Ok(())

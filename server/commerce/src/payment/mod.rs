@@ -39,8 +39,8 @@ rpc::handler!(PaymentHandler: PaymentService);
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
     rpc::pagination::register_list::<list::PaymentList>(node);
-    node.queries().serve::<reconcile::WatermarkQuery>();
-    node.queries().serve::<reconcile::LedgerQuery>();
+    node.queries().register::<reconcile::WatermarkQuery>();
+    node.queries().register::<reconcile::LedgerQuery>();
 }
 
 impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
@@ -49,13 +49,13 @@ impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
         leader: LeaderContext<'_>,
         message: v1::GetPaymentRequest,
     ) -> Result<v1::GetPaymentResponse, Error> {
-        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
+        Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, leader.namespace, &message.id)? {
             // A deleted payment leaves its amounts in the archive.
-            None => payment::get_archived(rows, leader.namespace, &message.id),
+            None => payment::get_archived_summary(rows, leader.namespace, &message.id),
             stored => Ok(stored),
         };
-        let stored = leader.replica.point_read_linearizable(read).await?;
+        let stored = leader.replica.small_read_linearizable(read).await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "payment"))?;
         Ok(v1::GetPaymentResponse { payment: Some(payment_to_proto(stored)) })
     }

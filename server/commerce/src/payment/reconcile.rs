@@ -3,8 +3,8 @@
 //! Applied entries are committed, and nothing can be added before a watermark. So any replica that has reached a time
 //! returns the same report for that time.
 
-use domain::ledger::{self, Day, DayReport, Report};
-use node::call::Call;
+use domain::ledger::{self, DayReport, KoreanDay, Report};
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -23,10 +23,11 @@ impl AnyNodeHandler<v1::ReconcileRequest> for PaymentHandler {
         &self,
         namespace: &str,
         message: v1::ReconcileRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ReconcileResponse, Error> {
-        let requested_ms =
-            Violations::collect(|v| message.as_of.map(|as_of| timestamp_from_proto(v, "as_of", &as_of).as_millis()))?;
+        let requested_ms = Violations::run_checks(|v| {
+            message.as_of.map(|as_of| timestamp_from_proto(v, "as_of", &as_of).as_millis())
+        })?;
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         let min_watermark_ms =
             self.node.query_all_partitions(&WatermarkQuery {}, call).await?.into_iter().min().unwrap_or_default();
@@ -122,6 +123,6 @@ impl From<DayReport> for LedgerDay {
 
 impl From<LedgerDay> for DayReport {
     fn from(LedgerDay { day, captured, held, in_transit, delivered, wallet, refunded }: LedgerDay) -> DayReport {
-        DayReport { day: Day(day), captured, held, in_transit, delivered, wallet, refunded }
+        DayReport { day: KoreanDay(day), captured, held, in_transit, delivered, wallet, refunded }
     }
 }

@@ -1,6 +1,6 @@
 //! The calls with which operators resolve payments and refunds that need manual review.
 
-use domain::{Kind, payment};
+use domain::{CommandKind, payment};
 use node::error::Error;
 use node::validate::Violations;
 use proto::payment::v1;
@@ -17,11 +17,11 @@ impl LeaderHandler<v1::ResolvePaymentRequest> for PaymentHandler {
         let mut v = Violations::new();
         // A payment's id is checked with the same rules as a trigger's.
         v.check_trigger_id("id", &message.id);
-        check_finding(&mut v, &message);
-        let operator = check_operator(&mut v, &message.operator);
+        check_capture_fields(&mut v, &message);
+        let operator = check_operator_name(&mut v, &message.operator);
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        v.finish(())?;
-        let command = Kind::ResolvePayment(payment::ResolvePayment {
+        v.into_result(())?;
+        let command = CommandKind::ResolvePayment(payment::ResolvePayment {
             payment: message.id,
             was_captured: message.was_captured,
             payment_key: message.payment_key,
@@ -41,11 +41,12 @@ impl LeaderHandler<v1::ResolveRefundRequest> for PaymentHandler {
     ) -> Result<v1::ResolveRefundResponse, Error> {
         let mut v = Violations::new();
         v.check_trigger_id("id", &message.id);
-        let note = v.check_name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
-        let operator = check_operator(&mut v, &message.operator);
+        let note = v.check_and_normalize_name("note", &message.note, 1..=payment::NOTE_CHARS_MAX);
+        let operator = check_operator_name(&mut v, &message.operator);
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        v.finish(())?;
-        let command = Kind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, operator, request_id });
+        v.into_result(())?;
+        let command =
+            CommandKind::ResolveRefund(payment::ResolveRefund { payment: message.id, note, operator, request_id });
         Ok(v1::ResolveRefundResponse { payment: self.commit_operator_decision(leader, command).await? })
     }
 }
@@ -58,10 +59,10 @@ impl LeaderHandler<v1::RetryRefundRequest> for PaymentHandler {
     ) -> Result<v1::RetryRefundResponse, Error> {
         let mut v = Violations::new();
         v.check_trigger_id("id", &message.id);
-        let operator = check_operator(&mut v, &message.operator);
+        let operator = check_operator_name(&mut v, &message.operator);
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        v.finish(())?;
-        let command = Kind::RetryRefund(payment::RetryRefund { payment: message.id, operator, request_id });
+        v.into_result(())?;
+        let command = CommandKind::RetryRefund(payment::RetryRefund { payment: message.id, operator, request_id });
         Ok(v1::RetryRefundResponse { payment: self.commit_operator_decision(leader, command).await? })
     }
 }
@@ -70,15 +71,15 @@ impl PaymentHandler {
     async fn commit_operator_decision(
         &self,
         leader: LeaderContext<'_>,
-        command: Kind,
+        command: CommandKind,
     ) -> Result<Option<v1::Payment>, Error> {
-        Ok(leader.replica.commit(leader.namespace, command).await?.payment.map(payment_to_proto))
+        Ok(leader.replica.commit_enum_style_command(leader.namespace, command).await?.payment.map(payment_to_proto))
     }
 }
 
 /// Validates an operator's finding on whether the provider captured the payment. A captured payment needs its payment
 /// key (the provider's id for it); any other may have neither a key nor an amount.
-fn check_finding(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
+fn check_capture_fields(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     let has_key = !message.payment_key.is_empty();
     v.require(has_key == message.was_captured, "payment_key", || {
         let expected =
@@ -89,8 +90,8 @@ fn check_finding(v: &mut Violations, message: &v1::ResolvePaymentRequest) {
     v.require(message.captured_won <= won_max, "captured_won", || format!("expected at most {won_max} won"));
 }
 
-fn check_operator(v: &mut Violations, name: &str) -> String {
-    v.check_name("operator", name, 1..=payment::OPERATOR_NAME_CHARS_MAX)
+fn check_operator_name(v: &mut Violations, name: &str) -> String {
+    v.check_and_normalize_name("operator", name, 1..=payment::OPERATOR_NAME_CHARS_MAX)
 }
 
 #[cfg(test)]
@@ -101,8 +102,8 @@ mod tests {
         let payment_key = payment_key.to_owned();
         let message = v1::ResolvePaymentRequest { was_captured, payment_key, captured_won, ..Default::default() };
         let mut v = Violations::new();
-        check_finding(&mut v, &message);
-        match v.finish(()) {
+        check_capture_fields(&mut v, &message);
+        match v.into_result(()) {
             Ok(()) => Vec::new(),
             Err(Error::Invalid(violations)) => violations.into_iter().map(|one| one.field).collect(),
             Err(other) => panic!("{other}"),

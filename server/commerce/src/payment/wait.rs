@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use domain::payment::{Payment, PaymentState};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::Partition;
 use node::replica::record_watchers::RecordWatcher;
@@ -16,7 +16,7 @@ const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
 /// continues, and a retry gets its result.
 pub(crate) async fn await_payment<T>(
     partition: &Partition,
-    call: Call,
+    call: CallContext,
     mut changes: RecordWatcher,
     read: impl Fn() -> Result<(T, Option<Payment>), Error>,
     is_unpaid: impl Fn(&T) -> bool,
@@ -27,7 +27,7 @@ pub(crate) async fn await_payment<T>(
         let current = read();
         let moved_away =
             || Error::OutcomeUnknown { reason: "the partition has left this node during the payment".into() };
-        partition.complete_replica().ok_or_else(moved_away).and(current)
+        partition.usable_replica().ok_or_else(moved_away).and(current)
     };
     let wait = async {
         loop {

@@ -2,9 +2,9 @@
 
 mod convert;
 
-use domain::{Kind, product};
+use domain::{CommandKind, product};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::product::v1;
@@ -30,18 +30,19 @@ impl LeaderHandler<v1::PutProductRequest> for ProductHandler {
     ) -> Result<v1::PutProductResponse, Error> {
         let mut product = product_from_proto(message.product.unwrap_or_default());
         let mut v = Violations::new();
-        product.name = v.check_name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
-        product.brand = v.check_name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
+        product.name = v.check_and_normalize_name("product.name", &product.name, 1..=product::NAME_CHARS_MAX);
+        product.brand = v.check_and_normalize_name("product.brand", &product.brand, 1..=product::BRAND_CHARS_MAX);
         product.image_url = product.image_url.trim().to_owned();
-        v.finish(())?;
+        v.into_result(())?;
         product::check(&product).map_err(invalid_field_from_refusal)?;
         // Reject an image URL that the gift's page could not show.
         if !product.image_url.is_empty() {
-            pages::check_image(&product.image_url)
+            pages::check_image_url(&product.image_url)
                 .map_err(|error| Error::invalid("product.image_url", format!("expected {}", error.expected)))?;
         }
         let command = product::PutProduct { product: Some(product), expected_version: message.expected_version };
-        let reply = leader.replica.commit(leader.namespace, Kind::PutProduct(command)).await?;
+        let reply =
+            leader.replica.commit_enum_style_command(leader.namespace, CommandKind::PutProduct(command)).await?;
         Ok(v1::PutProductResponse { product: reply.product.map(product_to_proto) })
     }
 }
@@ -53,9 +54,9 @@ impl LeaderHandler<v1::GetProductRequest> for ProductHandler {
         message: v1::GetProductRequest,
     ) -> Result<v1::GetProductResponse, Error> {
         // A product id is validated like a trigger id.
-        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
+        Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let stored =
-            leader.replica.point_read_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
+            leader.replica.small_read_linearizable(|rows| product::get(rows, leader.namespace, &message.id)).await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "product"))?;
         Ok(v1::GetProductResponse { product: Some(product_to_proto(stored)) })
     }
@@ -66,7 +67,7 @@ impl AnyNodeHandler<v1::ListProductsRequest> for ProductHandler {
         &self,
         namespace: &str,
         message: v1::ListProductsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListProductsResponse, Error> {
         let list = ProductList { namespace: namespace.to_owned() };
         // `None`: the list covers all partitions.
@@ -101,10 +102,10 @@ impl ProductHandler {
         &self,
         namespace: &str,
         id: &str,
-        call: Call,
+        call: CallContext,
     ) -> Result<product::Product, Error> {
-        if let Some(replica) = self.node.partition_of(namespace, id).complete_replica()
-            && let Ok(Some(stored)) = replica.point_read_local(|rows| product::get(rows, namespace, id))
+        if let Some(replica) = self.node.partition_of(namespace, id).usable_replica()
+            && let Ok(Some(stored)) = replica.small_read_local(|rows| product::get(rows, namespace, id))
             && stored.on_sale
         {
             return Ok(stored);
@@ -112,7 +113,7 @@ impl ProductHandler {
         let message = v1::GetProductRequest { namespace: namespace.to_owned(), id: id.to_owned() };
         // Start a new call. The reservation may already have been forwarded, and the product may have a different
         // leader.
-        let stored = self.call_leader(message, Call::with_timeout(call.time_left())).await?;
+        let stored = self.handle_or_forward_to_leader(message, CallContext::with_timeout(call.time_left())).await?;
         Ok(product_from_proto(stored.product.unwrap_or_default()))
     }
 }

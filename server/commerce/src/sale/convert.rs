@@ -13,7 +13,7 @@ use crate::times::{optional_proto_time, proto_time};
 /// Converts an order for a list, which shows no codes.
 pub(super) fn order_without_codes(order: Order, source: ListSource<'_>) -> v1::Order {
     // The namespace and the vault are needed only to decrypt codes. The conversion cannot fail without them.
-    order_to_proto(order, source.now, source.replica.local_feature_level(), "", None).unwrap_or_default()
+    order_to_proto(order, source.now, source.replica.local_replica_feature_level(), "", None).unwrap_or_default()
 }
 
 /// Converts an order as of `now` and this feature level. Voucher codes are included if `vault` is given.
@@ -25,7 +25,7 @@ pub(super) fn order_to_proto(
     vault: Option<&Vault>,
 ) -> Result<v1::Order, Error> {
     // An order that is being paid already has codes, but its vouchers exist only once the payment succeeds.
-    let vouchers = (0..order.vouchers.len()).filter(|_| order.may_show_vouchers());
+    let vouchers = (0..order.vouchers.len()).filter(|_| order.is_completed_cancelled_or_refunded());
     let vouchers = vouchers.map(|index| {
         // The buyer reads the order, and must not learn the code of a voucher that was transferred to another user.
         let holder_id = order.vouchers[index].transferred_to.clone();
@@ -37,7 +37,7 @@ pub(super) fn order_to_proto(
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
         price_won: order.price_won,
-        payment_order_id: if order.price_won == 0 { String::new() } else { order.qualified_id() },
+        payment_order_id: if order.price_won == 0 { String::new() } else { order.sale_and_order_id() },
         expires_at: optional_proto_time(order.expires_at),
         events: order.events.iter().map(event_to_proto).collect(),
         attention: order.attention,
@@ -87,7 +87,7 @@ pub(super) fn voucher_to_proto(
         .get(index)
         .ok_or_else(|| Error::Internal(format!("order {} has no voucher {index}", order.id)))?;
     let state = order.voucher_state(voucher, now, feature_level);
-    let has_no_expiry = state == VoucherState::Issued && order.is_show_postponed(feature_level);
+    let has_no_expiry = state == VoucherState::Issued && order.is_show_awaiting_new_date(feature_level);
     let state = same_variant!(state, VoucherState => v1::VoucherState, [Issued, Used, Expired, Revoked]);
     let ciphertext = voucher.code.as_ref().map(|code| &code.ciphertext[..]).unwrap_or_default();
     let code = vault.map(|vault| decrypt_code(vault, namespace, &order.sale, &order.id, ciphertext));
@@ -126,7 +126,7 @@ pub fn code_encryption_context<'a>(namespace: &'a str, sale: &'a str, order: &'a
 
 /// Returns the API's receipt: the partition, log index and time of the entry that produced `outcome`.
 pub(super) fn commit_receipt<A>(partition: u32, outcome: &CommandOutcome<A>) -> v1::Receipt {
-    v1::Receipt { partition, log_index: outcome.log_index, decided: Some(proto_time(outcome.time)) }
+    v1::Receipt { partition, log_index: outcome.log_index, decided: Some(proto_time(outcome.decided_at_ms)) }
 }
 
 /// Narrows a count. The limits of a sale keep counts far below `u32::MAX`.
@@ -137,7 +137,7 @@ pub(super) fn saturating_u32(count: u64) -> u32 {
 /// Normalizes the name of a seat. Input may have leading zeros (`A-03-12`), spaces, full-width characters, or the
 /// decomposed Hangul of macOS.
 pub(super) fn normalize_seat(given: String) -> String {
-    let given = input::text::normalize_ascii(&input::text::normalize_line(&given));
+    let given = input::text::fold_lookalikes_and_trim(&input::text::normalize_single_line(&given));
     let parts: Vec<&str> = given.split(['-', '‐', '–', '−']).map(str::trim).collect();
     let (section, numbers) = parts.split_at(usize::from(parts.len() > 1));
     let numbers =

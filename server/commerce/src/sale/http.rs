@@ -35,7 +35,7 @@ pub(crate) async fn watch_order(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    api.handler.check_buyer(&caller, &sale_id, &order_id).await?;
+    api.handler.reject_other_users_order(&caller, &sale_id, &order_id).await?;
     let orders = api.handler.watch_order(v1::WatchOrderRequest { namespace, sale_id, order_id })?;
     let started = api.try_acquire_watch_permit()?.await_first_item(orders).await?;
     Ok(event_response(&api, "order", &uri, &headers, started))
@@ -80,7 +80,7 @@ pub(crate) async fn watch_place_over_websocket(
         .read_buffer_size(INCOMING_BYTES_MAX)
         .max_frame_size(INCOMING_BYTES_MAX)
         .max_message_size(INCOMING_BYTES_MAX);
-    let heartbeat = config.event_heartbeat;
+    let heartbeat = config.sse_heartbeat_interval;
     let socket_guard = api.websocket_tasks.token();
     Ok(upgrade.on_upgrade(move |upgraded| async move {
         socket::serve(upgraded, messages, heartbeat).await;
@@ -97,12 +97,12 @@ async fn start_place_watch(
     headers: &HeaderMap,
 ) -> Result<StartedWatch<v1::Place>, Problem> {
     if api.watch_permits.available_permits() <= WATCHES_RESERVED_FOR_BACK_ENDS {
-        return Err(sse::too_many_watches());
+        return Err(sse::too_many_watches_error());
     }
     let token = WaitingLineToken::from_header_or_query(headers, uri).0.or(query.token).unwrap_or_default();
     let mut user_id = query.user_id.unwrap_or_default();
     let seen_position = query.seen;
-    caller.bind_user_id(&mut user_id)?;
+    caller.fill_or_check_user_id(&mut user_id)?;
     let places =
         api.handler.watch_place(v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen: seen_position })?;
     api.try_acquire_watch_permit()?.await_first_item(places).await

@@ -66,7 +66,9 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.begin_counter(REQUESTS, "Requests to place an order. Labels: namespace, sale, item, result.");
     for_each_item(&sales, |labels, _, counts| {
         let refused = counts.refused.iter().map(|refused| (refused.reason.as_str(), refused.count));
-        for (result, count) in [("placed", counts.orders), ("repeated", counts.repeated)].into_iter().chain(refused) {
+        for (result, count) in
+            [("placed", counts.orders_placed), ("repeated", counts.duplicate_requests)].into_iter().chain(refused)
+        {
             page.add_sample(&with_label(labels, "result", result), count as f64);
         }
     });
@@ -75,7 +77,7 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
         "Units that are free, held for unpaid orders, or sold. Labels: namespace, sale, item, state.",
     );
     for_each_item(&sales, |labels, item, counts| {
-        for (state, count) in [("free", item.free_units()), ("held", counts.held), ("sold", counts.sold)] {
+        for (state, count) in [("free", item.free_units()), ("held", counts.held_units), ("sold", counts.sold_units)] {
             page.add_sample(&with_label(labels, "state", state), f64::from(count));
         }
     });
@@ -113,7 +115,7 @@ fn write_waiting_line_metrics(page: &mut MetricsPage, sales: &[(String, Answer)]
     let line_of = |(namespace, details): &(String, Answer)| {
         let sale = details.sale.as_ref()?;
         let labels = [("namespace", namespace.clone()), ("sale", sale.id.clone())];
-        Some((labels, sale.line.as_ref()?.active_max, details.line.clone().unwrap_or_default()))
+        Some((labels, sale.line.as_ref()?.active_max, details.line_counters.clone().unwrap_or_default()))
     };
     let lines: Vec<_> = sales.iter().filter_map(line_of).collect();
     page.begin_gauge(LINE_USERS, "Users in a line who wait, may enter, or are active. Labels: namespace, sale, state.");
@@ -148,7 +150,7 @@ pub fn write_payment_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
             );
         }
         // `None` selects all sales of the partition.
-        if let Ok(totals) = partition.read_local(|rows| sale::unknown_payments(rows, None)) {
+        if let Ok(totals) = partition.read_local(|rows| sale::unknown_payment_totals(rows, None)) {
             let age_ms =
                 totals.oldest_started_at.map_or(0, |since| partition.current_time().as_millis().saturating_sub(since));
             unknown.push(([label], totals.count, age_ms));
@@ -165,7 +167,10 @@ pub fn write_payment_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
 
 type ItemLabels = [(&'static str, String); 3];
 
-fn for_each_item(sales: &[(String, Answer)], mut write: impl FnMut(&ItemLabels, &sale::ItemStock, sale::ItemCounts)) {
+fn for_each_item(
+    sales: &[(String, Answer)],
+    mut write: impl FnMut(&ItemLabels, &sale::ItemWithCounts, sale::ItemCounts),
+) {
     for (namespace, details) in sales {
         let sale = details.sale.as_ref().map(|sale| sale.id.clone()).unwrap_or_default();
         for item in &details.items {

@@ -26,9 +26,9 @@ mod watch;
 use std::sync::Arc;
 
 use domain::CommandOutcome;
-use domain::sale::{self, CloseSale, Command, Kind, OpenSale, PutSale, Sales};
+use domain::sale::{self, CloseSale, Command, CommandKind, OpenSale, PutSale, SaleBusiness};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
 use node::security::vault::Vault;
@@ -41,7 +41,7 @@ use scheduler::time::Timestamp;
 
 pub use convert::code_encryption_context;
 pub use metrics::{write_gauges, write_payment_metrics};
-pub use readiness::write_readiness_metrics;
+pub use readiness::write_open_and_upcoming_metrics;
 pub(crate) use settings::normalized_settings;
 pub(crate) use watch::routes as watch_routes;
 
@@ -59,13 +59,13 @@ pub(crate) fn register_queries(node: &Node) {
     pagination::register_list::<SaleList>(node);
     pagination::register_list::<order::OrderList>(node);
     pagination::register_list::<order::OrdersNeedingReview>(node);
-    pagination::register_list::<order::OrdersById>(node);
+    pagination::register_list::<order::OrdersWithIdAcrossSales>(node);
     pagination::register_list::<voucher::lists::UsableVouchers>(node);
-    node.queries().serve::<line::PlaceQuery>();
-    node.queries().serve::<shows::ShowsQuery>();
-    node.queries().serve::<stock::RemainingStockQuery>();
-    node.queries().serve::<stock::SeatPlanQuery>();
-    node.queries().serve::<voucher::reissue::UserExistsQuery>();
+    node.queries().register::<line::PlaceQuery>();
+    node.queries().register::<shows::ShowsQuery>();
+    node.queries().register::<stock::RemainingStockQuery>();
+    node.queries().register::<stock::SeatPlanQuery>();
+    node.queries().register::<voucher::reissue::UserExistsQuery>();
 }
 
 /// A node's in-memory state for sales: counters, caches and rate limits.
@@ -83,32 +83,32 @@ impl SaleHandler {
     async fn commit_sale_command(
         &self,
         leader: LeaderContext<'_>,
-        kind: Kind,
+        kind: CommandKind,
     ) -> Result<CommandOutcome<sale::Answer>, Error> {
-        leader.replica.commit_business_command::<Sales>(leader.namespace, Command { kind: Some(kind) }).await
+        leader.replica.commit_business_command::<SaleBusiness>(leader.namespace, Command { kind: Some(kind) }).await
     }
 
     /// Proposes a command about an order, and returns the order with its codes.
-    async fn change_order(&self, leader: LeaderContext<'_>, kind: Kind) -> Result<v1::Order, Error> {
+    async fn propose_order_change(&self, leader: LeaderContext<'_>, kind: CommandKind) -> Result<v1::Order, Error> {
         let vault = self.node.commerce_vault()?;
         let order = self.commit_sale_command(leader, kind).await?.answer.order.unwrap_or_default();
-        order_with_codes(leader, order, vault)
+        order_to_proto_with_codes(leader, order, vault)
     }
 }
 
 /// Returns an order, with a linearizable read.
 async fn find_order(leader: LeaderContext<'_>, sale_id: &str, order_id: &str) -> Result<sale::Order, Error> {
     let stored =
-        leader.replica.point_read_linearizable(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
+        leader.replica.small_read_linearizable(|rows| sale::order(rows, leader.namespace, sale_id, order_id)).await?;
     stored.ok_or_else(|| not_found(leader.replica.number(), "order"))
 }
 
 /// Converts an order as the leader sees it now, with the codes of its vouchers.
-fn order_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
+fn order_to_proto_with_codes(leader: LeaderContext<'_>, order: sale::Order, vault: &Vault) -> Result<v1::Order, Error> {
     convert::order_to_proto(
         order,
         leader.replica.current_time(),
-        leader.replica.local_feature_level(),
+        leader.replica.local_replica_feature_level(),
         leader.namespace,
         Some(vault),
     )
@@ -120,13 +120,13 @@ impl LeaderHandler<v1::PutSaleRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::PutSaleRequest,
     ) -> Result<v1::PutSaleResponse, Error> {
-        let (sale, items) = Violations::collect(|v| {
+        let (sale, items) = Violations::run_checks(|v| {
             settings::sale_from_proto(v, message.sale.unwrap_or_default(), self.node.time_zones())
         })?;
         sale::check_sale(&sale, &items).map_err(invalid_field_from_refusal)?;
         let v1::PutSaleRequest { expected_version, create_only, .. } = message;
         let command = PutSale { sale: Some(sale), items, expected_version, create_only };
-        let outcome = self.commit_sale_command(leader, Kind::Put(command)).await?;
+        let outcome = self.commit_sale_command(leader, CommandKind::Put(command)).await?;
         let warnings = warnings::change_warnings(&outcome.answer);
         let sale = settings::sale_to_proto(outcome.answer, leader.replica.current_time());
         Ok(v1::PutSaleResponse { sale: sale.map(|sale| v1::Sale { warnings, ..sale }) })
@@ -142,9 +142,9 @@ impl LeaderHandler<v1::OpenSaleRequest> for SaleHandler {
         let mut v = Violations::new();
         let closes = (message.closes_at, message.closes_at_local);
         let (closes_at, closes_local) = settings::resolve_time(&mut v, "closes_at", closes, self.node.time_zones());
-        v.finish(())?;
+        v.into_result(())?;
         let command = OpenSale { sale: message.sale_id, closes_at, closes_at_local: closes_local };
-        let outcome = self.commit_sale_command(leader, Kind::Open(command)).await?;
+        let outcome = self.commit_sale_command(leader, CommandKind::Open(command)).await?;
         Ok(v1::OpenSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }
@@ -155,7 +155,7 @@ impl LeaderHandler<v1::CloseSaleRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::CloseSaleRequest,
     ) -> Result<v1::CloseSaleResponse, Error> {
-        let outcome = self.commit_sale_command(leader, Kind::Close(CloseSale { sale: message.sale_id })).await?;
+        let outcome = self.commit_sale_command(leader, CommandKind::Close(CloseSale { sale: message.sale_id })).await?;
         Ok(v1::CloseSaleResponse { sale: settings::sale_to_proto(outcome.answer, leader.replica.current_time()) })
     }
 }
@@ -178,7 +178,7 @@ impl LeaderHandler<v1::GetSaleRequest> for SaleHandler {
         // The payments whose outcome at the provider is unknown.
         let unknown = leader
             .replica
-            .read_local(|rows| sale::unknown_payments(rows, Some((leader.namespace, &message.sale_id))))?;
+            .read_local(|rows| sale::unknown_payment_totals(rows, Some((leader.namespace, &message.sale_id))))?;
         let unknown_payments = convert::saturating_u32(unknown.count);
         let unknown_since = unknown.oldest_started_at.map(crate::times::proto_time);
         let sale = settings::sale_to_proto(stored, leader.replica.current_time()).map(|sale| v1::Sale {
@@ -196,7 +196,7 @@ impl AnyNodeHandler<v1::ListSalesRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::ListSalesRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListSalesResponse, Error> {
         let list = SaleList { namespace: namespace.to_owned() };
         // `None` lists all partitions.
@@ -236,5 +236,5 @@ impl PagedList for SaleList {
 /// No log entry is written when a sale opens, so the log's time may still be before the opening. The node's own clock
 /// may therefore advance the result, but only up to the opening: only the log's time closes a sale.
 fn time_for_sale_state(replica: &Replica, log_time: Timestamp, sale: &sale::Sale) -> Timestamp {
-    log_time.max(replica.estimated_time().min(Timestamp::from_millis(sale.opens_at)))
+    log_time.max(replica.current_time_for_estimates().min(Timestamp::from_millis(sale.opens_at)))
 }

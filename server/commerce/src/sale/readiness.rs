@@ -19,17 +19,18 @@ const PAYMENT_EXECUTORS_METRIC: &str = "bosingak_sale_payment_executors";
 const REPORT_AHEAD: Delay = Delay::from_secs(600);
 
 /// Writes the metrics of sales that are open, or open within ten minutes.
-pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
+pub async fn write_open_and_upcoming_metrics(page: &mut MetricsPage, node: &Node) {
     let mut sales_left = REPORTED_SALES_MAX;
     let mut executor_counts = Vec::new();
     page.begin_gauge(
         HAS_LEADER_METRIC,
         "1 if a sale's partition has a leader, from ten minutes before the opening. Labels: namespace, sale.",
     );
-    for replica in node.partitions().iter().filter_map(Partition::complete_replica).collect::<Vec<_>>() {
+    for replica in node.partitions().iter().filter_map(Partition::usable_replica).collect::<Vec<_>>() {
         // A replica that is being opened cannot be read, and is skipped.
-        let sales =
-            replica.read_local(|rows| upcoming_sales(rows, node.current_time(), sales_left)).unwrap_or_default();
+        let sales = replica
+            .read_local(|rows| open_or_upcoming_sales(rows, node.current_time(), sales_left))
+            .unwrap_or_default();
         sales_left -= sales.len();
         let executor_namespaces = if sales.is_empty() { None } else { payment_executor_namespaces(&replica).await };
         for (namespace, sale, has_price) in sales {
@@ -38,7 +39,7 @@ pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
                 .filter(|_| has_price)
                 .map(|namespaces| namespaces.iter().filter(|served| **served == namespace).count());
             let labels = [("namespace", namespace), ("sale", sale)];
-            page.add_sample(&labels, f64::from(u8::from(replica.has_leader())));
+            page.add_sample(&labels, f64::from(u8::from(replica.has_confirmed_leader())));
             executor_counts.extend(count.map(|count| (labels, count)));
         }
     }
@@ -50,7 +51,11 @@ pub async fn write_readiness_metrics(page: &mut MetricsPage, node: &Node) {
 }
 
 /// Returns the namespace and id of each sale that is open or opens soon, and whether it has an item with a price.
-fn upcoming_sales(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(String, String, bool)>, StoreError> {
+fn open_or_upcoming_sales(
+    rows: &dyn Read,
+    now: Timestamp,
+    max: usize,
+) -> Result<Vec<(String, String, bool)>, StoreError> {
     let is_open_or_opens_soon = |sale: &Sale| {
         // A sale can close before its planned time, when it sells out.
         now.after(REPORT_AHEAD).as_millis() >= sale.opens_at && now.as_millis() < sale.effective_closes_at()
@@ -66,6 +71,6 @@ fn upcoming_sales(rows: &dyn Read, now: Timestamp, max: usize) -> Result<Vec<(St
 async fn payment_executor_namespaces(partition: &Partition) -> Option<Vec<String>> {
     let sessions = backlog::dispatch_status(partition).await?.dispatcher.sessions.into_iter();
     let confirming =
-        sessions.filter(|session| session.subscribed.iter().any(|topic| **topic == *PAYMENT_CONFIRM_TOPIC));
+        sessions.filter(|session| session.subscribed_topics.iter().any(|topic| **topic == *PAYMENT_CONFIRM_TOPIC));
     Some(confirming.map(|session| session.namespace.to_string()).collect())
 }

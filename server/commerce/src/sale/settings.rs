@@ -4,13 +4,14 @@ use std::cmp::Reverse;
 
 use domain::payment::WALLET_PROVIDER;
 use domain::sale::{
-    Answer, Availability, CancelTerms, DEFAULT_ORDER_RETENTION_DAYS, GiftCardTerms, Item, ItemCounts, ItemStock,
+    Answer, Availability, CancelTerms, DEFAULT_ORDER_RETENTION_DAYS, GiftCardTerms, Item, ItemCounts, ItemWithCounts,
     LineCounters, LineSettings, RefundStep, Sale, SeatBlock, State,
 };
 use node::time::zones::TimeZones;
 use node::validate::Violations;
 use node::wire::{
-    MillisRange, delay_from_proto, delay_to_proto, local_time_from_proto, local_time_to_proto, timestamp_from_proto,
+    DurationBoundsMs, delay_from_proto, delay_to_proto, local_time_from_proto, local_time_to_proto,
+    timestamp_from_proto,
 };
 use proto::sale::v1;
 use scheduler::command::LocalTime;
@@ -21,9 +22,9 @@ use crate::payment::TOSS_PROVIDER;
 use crate::times::{optional_proto_time, proto_time};
 
 /// The allowed range of `pay_within`, `approve_within` and a line's `active_for`, in milliseconds.
-const TIME_LIMIT_RANGE: MillisRange = MillisRange(10_000, 86_400_000);
+const TIME_LIMIT_RANGE: DurationBoundsMs = DurationBoundsMs(10_000, 86_400_000);
 /// The allowed running time of a show, in milliseconds.
-const SHOW_DURATION_RANGE: MillisRange = MillisRange(60_000, 30 * 86_400_000);
+const SHOW_DURATION_RANGE: DurationBoundsMs = DurationBoundsMs(60_000, 30 * 86_400_000);
 /// The default time for which an unpaid order holds its units.
 const DEFAULT_PAY_WITHIN: Delay = Delay::from_secs(300);
 /// The default time that an order without a price waits for approval.
@@ -51,7 +52,7 @@ pub(super) fn sale_from_proto(v: &mut Violations, given: v1::Sale, zones: &TimeZ
     // The default retention of orders is stored as 0.
     let keep_days = if given.keep_days == DEFAULT_ORDER_RETENTION_DAYS { 0 } else { given.keep_days };
     let id = given.id;
-    let title = v.check_name("sale.title", &given.title, 0..=100);
+    let title = v.check_and_normalize_name("sale.title", &given.title, 0..=100);
     let sale = Sale {
         id,
         title,
@@ -116,7 +117,7 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
     refund_steps.sort_by_key(|step| Reverse(step.days_before));
     Item {
         id: item.id,
-        name: v.check_name(&format!("{field}.name"), &item.name, 0..=100),
+        name: v.check_and_normalize_name(&format!("{field}.name"), &item.name, 0..=100),
         stock: if seats.is_empty() {
             item.stock
         } else {
@@ -148,7 +149,7 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
             fee_won,
             not_cancellable,
         }),
-        description: v.check_multiline_text(&format!("{field}.description"), &item.description, 1_000),
+        description: v.check_and_normalize_multiline(&format!("{field}.description"), &item.description, 1_000),
         duration_ms: duration.map_or(0, |duration| duration.as_millis()),
         // Apply sets the rest.
         ..Item::default()
@@ -157,7 +158,7 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
 
 /// Normalizes the name of a section in the same way as the name of a seat: without spaces around a hyphen.
 fn normalize_section(given: &str) -> String {
-    input::text::normalize_ascii(&input::text::normalize_line(given))
+    input::text::fold_lookalikes_and_trim(&input::text::normalize_single_line(given))
         .split('-')
         .map(str::trim)
         .collect::<Vec<_>>()
@@ -201,12 +202,12 @@ pub(super) fn resolve_time(
 
 /// Returns only the settings of a sale, as they would be stored, or `None` if they are invalid.
 pub(crate) fn normalized_settings(given: v1::Sale, zones: &TimeZones) -> Option<v1::Sale> {
-    let (sale, items) = Violations::collect(|v| sale_from_proto(v, given, zones)).ok()?;
+    let (sale, items) = Violations::run_checks(|v| sale_from_proto(v, given, zones)).ok()?;
     // `free` (the available units), `results` (the counts of requests) and `state` are not settings.
     let item = |stored| v1::Item {
         free: 0,
         results: None,
-        ..item_to_proto(ItemStock { item: Some(stored), ..ItemStock::default() })
+        ..item_to_proto(ItemWithCounts { item: Some(stored), ..ItemWithCounts::default() })
     };
     let items = items.into_iter().map(item).collect();
     Some(v1::Sale { items, state: 0, ..sale_to_proto_without_items(sale, Timestamp::from_millis(0)) })
@@ -216,17 +217,17 @@ pub(crate) fn normalized_settings(given: v1::Sale, zones: &TimeZones) -> Option<
 pub(super) fn sale_to_proto(answer: Answer, now: Timestamp) -> Option<v1::Sale> {
     let sale = answer.sale?;
     let sale_availability = availability_of_sale(&sale, &answer.items, now).into();
-    let item = |stock: ItemStock| {
+    let item = |stock: ItemWithCounts| {
         let availability = availability_to_proto(stock.availability(&sale, now)).into();
         v1::Item { availability, ..item_to_proto(stock) }
     };
     let items = answer.items.into_iter().map(item).collect();
-    let line = sale.line.clone().map(|terms| line_to_proto(terms, &answer.line.unwrap_or_default()));
+    let line = sale.line.clone().map(|settings| line_to_proto(settings, &answer.line_counters.unwrap_or_default()));
     Some(v1::Sale { items, line, availability: sale_availability, ..sale_to_proto_without_items(sale, now) })
 }
 
 /// Returns the availability of a sale's most available item. A closed sale needs no `items`.
-pub(super) fn availability_of_sale(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Availability {
+pub(super) fn availability_of_sale(sale: &Sale, items: &[ItemWithCounts], now: Timestamp) -> v1::Availability {
     availability_to_proto(items.iter().map(|stock| stock.availability(sale, now)).min().unwrap_or(Availability::Closed))
 }
 
@@ -251,7 +252,7 @@ pub(super) fn sale_to_proto_without_items(sale: Sale, now: Timestamp) -> v1::Sal
         closes_at: Some(proto_time(sale.closes_at)),
         closes_at_local: sale.closes_at_local.map(local_time_to_proto),
         version: sale.version,
-        line: sale.line.map(|terms| line_to_proto(terms, &LineCounters::default())),
+        line: sale.line.map(|settings| line_to_proto(settings, &LineCounters::default())),
         keep_days: nonzero_or(sale.keep_days, DEFAULT_ORDER_RETENTION_DAYS),
         close_when_sold_out: sale.close_when_sold_out,
         rejection_topic: sale.rejection_topic,
@@ -259,19 +260,19 @@ pub(super) fn sale_to_proto_without_items(sale: Sale, now: Timestamp) -> v1::Sal
     }
 }
 
-fn line_to_proto(terms: LineSettings, line: &LineCounters) -> v1::Line {
+fn line_to_proto(settings: LineSettings, counters: &LineCounters) -> v1::Line {
     v1::Line {
-        opens_at: optional_proto_time(terms.opens_at),
-        opens_at_local: terms.opens_at_local.map(local_time_to_proto),
-        active_max: terms.active_max,
-        active_for: Some(delay_to_proto(Delay::from_millis(terms.active_for))),
-        waiting_max: terms.waiting_max,
-        waiting: saturating_u32(line.waiting_count()),
-        offered: saturating_u32(line.open_offer_count()),
-        active: saturating_u32(line.active),
-        entered: line.entered_total,
-        rejoin_max: terms.rejoin_max,
-        restrict_reads: terms.restrict_reads,
+        opens_at: optional_proto_time(settings.opens_at),
+        opens_at_local: settings.opens_at_local.map(local_time_to_proto),
+        active_max: settings.active_max,
+        active_for: Some(delay_to_proto(Delay::from_millis(settings.active_for))),
+        waiting_max: settings.waiting_max,
+        waiting: saturating_u32(counters.waiting_count()),
+        offered: saturating_u32(counters.open_offer_count()),
+        active: saturating_u32(counters.active),
+        entered: counters.entered_total,
+        rejoin_max: settings.rejoin_max,
+        restrict_reads: settings.restrict_reads,
     }
 }
 
@@ -280,7 +281,7 @@ pub(super) fn block_to_proto(block: SeatBlock) -> v1::SeatBlock {
     v1::SeatBlock { section, rows, seats_per_row, first_row }
 }
 
-fn item_to_proto(item_stock: ItemStock) -> v1::Item {
+fn item_to_proto(item_stock: ItemWithCounts) -> v1::Item {
     let free = item_stock.free_units();
     let item = item_stock.item.unwrap_or_default();
     let counts = item_stock.counts.unwrap_or_default();
@@ -288,8 +289,8 @@ fn item_to_proto(item_stock: ItemStock) -> v1::Item {
         free,
         used: counts.used,
         spent_won: counts.spent_won,
-        sold: counts.sold,
-        held: counts.held,
+        sold: counts.sold_units,
+        held: counts.held_units,
         results: Some(counts_to_proto(counts)),
         id: item.id,
         name: item.name,
@@ -335,7 +336,7 @@ fn counts_to_proto(counts: ItemCounts) -> v1::Results {
     // `declined` failed in their payment, and `rejected` were denied approval.
     let refusals: u64 = counts.refused.iter().map(|refused| refused.count).sum();
     v1::Results {
-        requests: counts.orders + counts.repeated + refusals,
+        requests: counts.orders_placed + counts.duplicate_requests + refusals,
         completed: counts.completed_orders(),
         pending: counts.pending,
         failed: counts.failed,
@@ -343,7 +344,7 @@ fn counts_to_proto(counts: ItemCounts) -> v1::Results {
         declined: counts.declined,
         rejected: counts.rejected,
         cancelled: counts.cancelled,
-        repeated: counts.repeated,
+        repeated: counts.duplicate_requests,
         refused: counts.refused.into_iter().map(|refused| (refused.reason, refused.count)).collect(),
     }
 }

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use domain::sale::{self, Answer, Availability, Item, ItemStock, Sale};
-use node::call::Call;
+use domain::sale::{self, Answer, Availability, Item, ItemWithCounts, Sale};
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
@@ -22,7 +22,7 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::ListShowsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListShowsResponse, Error> {
         let id = message.sale_id.as_str();
         sale::check_id("sale_id", id).map_err(invalid_field_from_refusal)?;
@@ -81,9 +81,9 @@ impl Query for ShowsQuery {
     }
 }
 
-fn group_into_shows(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::ListShowsResponse {
+fn group_into_shows(sale: &Sale, items: &[ItemWithCounts], now: Timestamp) -> v1::ListShowsResponse {
     // An item without a show forms its own group, even if a show has the same name.
-    let mut groups: BTreeMap<_, Vec<(&Item, &ItemStock)>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, Vec<(&Item, &ItemWithCounts)>> = BTreeMap::new();
     for item_stock in items {
         // A ticket is an item with a start time, seats or a show.
         if let Some(item) = item_stock.item.as_ref().filter(|item| item.is_ticket()) {
@@ -95,11 +95,11 @@ fn group_into_shows(sale: &Sale, items: &[ItemStock], now: Timestamp) -> v1::Lis
     v1::ListShowsResponse { title: sale.title.clone(), shows }
 }
 
-fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Timestamp) -> v1::Show {
+fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemWithCounts)], now: Timestamp) -> v1::Show {
     // Offered means on sale or sold out.
-    let is_offered = |stock: &&ItemStock| stock.availability(sale, now) <= Availability::SoldOut;
-    let offered: Vec<&ItemStock> = classes.iter().map(|(_, stock)| *stock).filter(is_offered).collect();
-    let class = |(item, item_stock): &(&Item, &ItemStock)| v1::PriceClass {
+    let is_offered = |stock: &&ItemWithCounts| stock.availability(sale, now) <= Availability::SoldOut;
+    let offered: Vec<&ItemWithCounts> = classes.iter().map(|(_, stock)| *stock).filter(is_offered).collect();
+    let class = |(item, item_stock): &(&Item, &ItemWithCounts)| v1::PriceClass {
         item_id: item.id.clone(),
         name: item.name.clone(),
         price_won: item.price_won,
@@ -113,7 +113,7 @@ fn show_to_proto(sale: &Sale, id: &str, classes: &[(&Item, &ItemStock)], now: Ti
         starts_at: first.and_then(|item| optional_proto_time(item.starts_at)),
         starts_at_local: first.and_then(|item| item.starts_at_local.clone()).map(local_time_to_proto),
         free: sale::distinct_free_units(&offered),
-        held: offered.iter().filter_map(|stock| stock.counts.as_ref()).map(|counts| counts.held).sum(),
+        held: offered.iter().filter_map(|stock| stock.counts.as_ref()).map(|counts| counts.held_units).sum(),
         classes: classes.iter().map(class).collect(),
         // All classes that set a description or a duration have the same one, so any non-empty value will do.
         description: classes.iter().map(|(item, _)| &item.description).max().cloned().unwrap_or_default(),

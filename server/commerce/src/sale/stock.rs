@@ -6,7 +6,7 @@
 use std::future::ready;
 
 use domain::{Detail, sale};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
@@ -53,7 +53,7 @@ impl StockCaches {
         item: &str,
         mut error: Error,
     ) -> Error {
-        if let Error::Domain { refusal, .. } = &mut error
+        if let Error::BusinessRefused { refusal, .. } = &mut error
             && refusal.reason_name == "SOLD_OUT"
             && refusal.details.iter().any(|detail| detail.name == "held" && detail.text != "0")
         {
@@ -79,7 +79,7 @@ impl SaleHandler {
         namespace: &str,
         sale: &str,
         now: Timestamp,
-        call: Call,
+        call: CallContext,
     ) -> Result<RemainingStock, Error> {
         let read = || async move {
             let query = RemainingStockQuery {
@@ -128,8 +128,8 @@ fn count_remaining(rows: &dyn Read, namespace: &str, id: &str, now: Timestamp) -
     for item_stock in items {
         let item = item_stock.item.unwrap_or_default();
         let counts = item_stock.counts.unwrap_or_default();
-        remaining.held += counts.held;
-        if counts.held > 0 {
+        remaining.held += counts.held_units;
+        if counts.held_units > 0 {
             let earliest = sale::earliest_hold_end(rows, namespace, id, &item.id, now)?;
             remaining.earliest_hold_end_ms =
                 remaining.earliest_hold_end_ms.into_iter().chain(earliest.map(|at| at.as_millis())).min();
@@ -143,11 +143,11 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::ListSeatsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListSeatsResponse, Error> {
         let v1::ListSeatsRequest { sale_id, item_id, .. } = &message;
         sale::check_id("sale_id", sale_id).map_err(invalid_field_from_refusal)?;
-        Violations::collect(|v| v.check_trigger_id("item_id", item_id))?;
+        Violations::run_checks(|v| v.check_trigger_id("item_id", item_id))?;
         self.check_read_access(
             namespace,
             sale_id,

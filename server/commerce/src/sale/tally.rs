@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use domain::sale::{
-    self, Command, Kind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, Sales, Tally, TallyOfItem,
+    self, Command, CommandKind, PlaceOrder, REJECTIONS_PER_EVENT_MAX, RejectedOrder, RejectionCount, SaleBusiness,
+    Tally, TallyOfItem,
 };
 use node::error::Error;
 use node::partition::Replica;
@@ -40,7 +41,7 @@ pub(crate) struct PendingTallies(Arc<Mutex<BTreeMap<SaleKey, PendingTally>>>);
 
 impl PendingTallies {
     /// Counts one response. `result` is `repeated` for a duplicate request, or else the reason of the rejection.
-    pub fn record_response(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
+    pub fn count_duplicate_or_rejection(&self, leader: LeaderContext<'_>, order: &PlaceOrder, result: &str) {
         let key = (leader.namespace.to_owned(), order.sale.clone());
         let is_sold_out = result == "CLOSED" && is_closed_as_sold_out(leader, &order.sale);
         let reason = if is_sold_out { "SOLD_OUT" } else { result };
@@ -83,7 +84,7 @@ fn is_closed_as_sold_out(leader: LeaderContext<'_>, id: &str) -> bool {
     // `line_status` is a cheap way to read the sale's own row. No user's entry in the line is needed, so the user id is
     // empty.
     let status =
-        leader.replica.point_read_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
+        leader.replica.small_read_local(|rows| sale::line_status(rows, leader.namespace, id, "")).ok().flatten();
     status.is_some_and(|status| {
         status.sale.sold_out_at != 0 && leader.replica.current_time().as_millis() < status.sale.closes_at
     })
@@ -99,13 +100,13 @@ async fn commit_counts(tallies: PendingTallies, partition: Replica, key: SaleKey
         if status.is_none_or(|status| status.sale.rejection_topic.is_empty()) {
             rejections.clear();
         }
-        let term = partition.raft_group().leadership().borrow().term;
+        let term = partition.raft_group().watch_leadership().borrow().term;
         let number = next_tally_number(partition.current_time().as_millis());
         let tally =
             Tally { sale: sale_id.clone(), term, number, items: group_by_item(counts), rejections, closed_as_sold_out };
         for _ in 0..COMMIT_ATTEMPTS_MAX {
-            let command = Command { kind: Some(Kind::Tally(tally.clone())) };
-            match partition.commit_business_command::<Sales>(namespace, command).await {
+            let command = Command { kind: Some(CommandKind::Tally(tally.clone())) };
+            match partition.commit_business_command::<SaleBusiness>(namespace, command).await {
                 Err(Error::OutcomeUnknown { .. } | Error::Overloaded { .. }) => {
                     tokio::time::sleep(COMMIT_INTERVAL).await
                 }
@@ -135,7 +136,7 @@ fn group_by_item(counts: ResultCounts) -> Vec<TallyOfItem> {
         }
         let Some(last) = items.last_mut() else { continue };
         match result.as_str() {
-            "repeated" => last.repeated += count,
+            "repeated" => last.duplicate_requests += count,
             _ => last.refused.push(RejectionCount { reason: result, count }),
         }
     }
@@ -170,8 +171,8 @@ mod tests {
         let counted = [count("a", "SOLD_OUT", 3), count("a", "repeated", 2), count("b", "CLOSED", 1)];
         let refused = |reason: &str, count| vec![RejectionCount { reason: reason.into(), count }];
         let expected = [
-            TallyOfItem { item: "a".into(), repeated: 2, refused: refused("SOLD_OUT", 3) },
-            TallyOfItem { item: "b".into(), repeated: 0, refused: refused("CLOSED", 1) },
+            TallyOfItem { item: "a".into(), duplicate_requests: 2, refused: refused("SOLD_OUT", 3) },
+            TallyOfItem { item: "b".into(), duplicate_requests: 0, refused: refused("CLOSED", 1) },
         ];
         assert_eq!(group_by_item(counted.into()), expected);
     }

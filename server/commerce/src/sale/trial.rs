@@ -21,7 +21,7 @@ pub(crate) fn router() -> Router {
 }
 
 async fn render_qr_code(code: String) -> Response {
-    match pages::trial::draw_qr(&code) {
+    match pages::trial::qr_width_and_svg_path(&code) {
         Some((size, path)) => {
             ([("cache-control", "no-store")], Json(json!({ "size": size, "path": path }))).into_response()
         }

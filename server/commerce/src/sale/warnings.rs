@@ -4,11 +4,11 @@ use domain::sale::{Answer, FormerDates, Item};
 
 /// Returns a warning for each item whose sold or held tickets got other dates in the sale's current version,
 /// and one if the sale is closed because it sold out.
-pub(super) fn change_warnings(details: &Answer) -> Vec<String> {
-    let version = details.sale.as_ref().map_or(0, |sale| sale.version);
-    let items = details.items.iter().filter_map(|item_stock| item_stock.item.as_ref());
+pub(super) fn change_warnings(sale_with_items: &Answer) -> Vec<String> {
+    let version = sale_with_items.sale.as_ref().map_or(0, |sale| sale.version);
+    let items = sale_with_items.items.iter().filter_map(|item_stock| item_stock.item.as_ref());
     let item_warnings = items.filter_map(|item| Some(item_warning(item, item.dates_replaced_by(version)?)));
-    let sold_out = details.sale.iter().filter(|sale| sale.effective_closes_at() < sale.closes_at);
+    let sold_out = sale_with_items.sale.iter().filter(|sale| sale.effective_closes_at() < sale.closes_at);
     item_warnings
         .chain(sold_out.map(|_| "the sale has sold out, and stays closed until you open it".to_owned()))
         .collect()
@@ -18,7 +18,7 @@ fn item_warning(item: &Item, former: &FormerDates) -> String {
     // A start time of 0 means that there is none.
     let change = match (former.starts_at, item.starts_at) {
         // The former dates count as a mistake, which this change corrects.
-        _ if former.last_excluded_order != 0 => {
+        _ if former.last_order_before_mistake != 0 => {
             "its last dates stood for less than an hour, so only the tickets that were ordered in that time keep them"
         }
         (before, after) if before == after => "its validity has changed, but no ticket expires earlier than before",

@@ -6,12 +6,12 @@ use std::time::Duration;
 use axum::Router;
 use domain::{keys, sale, subject};
 use futures::{FutureExt, Stream, TryStreamExt};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::LeaderHandler;
-use rpc::grpc::watch_router;
+use rpc::grpc::server_streaming_router;
 
 use super::line::LineCall;
 use super::{SaleHandler, convert};
@@ -60,35 +60,35 @@ impl SaleHandler {
         message: v1::WatchOrderRequest,
     ) -> Result<impl Stream<Item = Result<v1::Order, Error>> + use<>, Error> {
         let v1::WatchOrderRequest { namespace, sale_id, order_id } = message;
-        let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
+        let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
         sale::check_id("sale_id", &sale_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition_of(&namespace, &sale_id);
-        let watch_id = sale::order_watch_id(&subject::of_order(&sale_id, &order_id));
+        let change_notification_id = sale::order_watch_id(&subject::id_of_order(&sale_id, &order_id));
         let row_key = keys::order(&namespace, &sale_id, &order_id);
-        let subscription = RecordSubscription::new(&self.node, partition, &namespace, watch_id, row_key);
+        let subscription = RecordSubscription::new(&self.node, partition, &namespace, change_notification_id, row_key);
         let request = v1::GetOrderRequest { namespace, sale_id, order_id };
         Ok(stream_changes(self.clone(), subscription, timeout_error, move |handler, call, _| {
             handler.read_order(request.clone(), call)
         }))
     }
 
-    async fn read_order(self, request: v1::GetOrderRequest, call: Call) -> Result<v1::Order, Error> {
+    async fn read_order(self, request: v1::GetOrderRequest, call: CallContext) -> Result<v1::Order, Error> {
         let v1::GetOrderRequest { namespace, sale_id, order_id } = &request;
-        if let Some(replica) = self.node.partition_of(namespace, sale_id).complete_replica() {
+        if let Some(replica) = self.node.partition_of(namespace, sale_id).usable_replica() {
             // Use the watermark as the time, and read it before the rows. With a time that is ahead of the rows, an
             // order that was paid in time could appear to have failed.
             let now = replica.published_state().watermark();
-            if let Some(order) = replica.point_read_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
+            if let Some(order) = replica.small_read_local(|rows| sale::order(rows, namespace, sale_id, order_id))? {
                 return convert::order_to_proto(
                     order,
                     now,
-                    replica.local_feature_level(),
+                    replica.local_replica_feature_level(),
                     namespace,
                     Some(self.node.commerce_vault()?),
                 );
             }
         }
-        Ok(self.call_leader(request, call).await?.order.unwrap_or_default())
+        Ok(self.handle_or_forward_to_leader(request, call).await?.order.unwrap_or_default())
     }
 
     /// Returns a stream of a place's changes.
@@ -97,13 +97,13 @@ impl SaleHandler {
         message: v1::WatchPlaceRequest,
     ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
-        let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
+        let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
         let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
-        self.memory.place_rate_limit.count_call(LineCall::GetPosition, &sale_id, &place_ref)?;
+        self.memory.place_rate_limit.count_or_reject_call(LineCall::GetPosition, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.
         let partition = self.node.partition_of(&namespace, &sale_id);
-        let watch_id = sale::place_watch_id(&sale_id, &place_ref.user);
-        let subscription = RecordSubscription::local_only(&self.node, partition, &namespace, &watch_id);
+        let change_notification_id = sale::place_watch_id(&sale_id, &place_ref.user);
+        let subscription = RecordSubscription::local_only(&self.node, partition, &namespace, &change_notification_id);
         if subscription.other_subscriber_count() >= STREAMS_PER_PLACE_MAX {
             return Err(Error::Overloaded {
                 what: "the number of streams of this place",
@@ -135,26 +135,30 @@ fn timeout_error() -> Error {
 /// Returns the gRPC routes of the streams.
 pub(crate) fn routes(sales: &SaleHandler) -> Router {
     let handler = sales.clone();
-    let orders =
-        watch_router("/bosingak.sale.v1.SaleService/WatchOrder", move |caller, message: v1::WatchOrderRequest| {
+    let orders = server_streaming_router(
+        "/bosingak.sale.v1.SaleService/WatchOrder",
+        move |caller, message: v1::WatchOrderRequest| {
             let handler = handler.clone();
             async move {
-                caller.check_namespace(&message.namespace)?;
-                handler.check_buyer(&caller, &message.sale_id, &message.order_id).await?;
+                caller.check_namespace_access(&message.namespace)?;
+                handler.reject_other_users_order(&caller, &message.sale_id, &message.order_id).await?;
                 Ok(handler.watch_order(message)?.map_ok(|order| v1::WatchOrderResponse { order: Some(order) }))
             }
             .boxed()
-        });
+        },
+    );
     let handler = sales.clone();
-    let places =
-        watch_router("/bosingak.sale.v1.SaleService/WatchPlace", move |caller, mut message: v1::WatchPlaceRequest| {
+    let places = server_streaming_router(
+        "/bosingak.sale.v1.SaleService/WatchPlace",
+        move |caller, mut message: v1::WatchPlaceRequest| {
             let handler = handler.clone();
             async move {
-                caller.check_namespace(&message.namespace)?;
-                caller.bind_user_id(&mut message.user_id)?;
+                caller.check_namespace_access(&message.namespace)?;
+                caller.fill_or_check_user_id(&mut message.user_id)?;
                 Ok(handler.watch_place(message)?.map_ok(|place| v1::WatchPlaceResponse { place: Some(place) }))
             }
             .boxed()
-        });
+        },
+    );
     orders.merge(places)
 }

@@ -17,7 +17,7 @@ pub(super) fn terminal_to_proto(terminal: Terminal, now: Timestamp) -> v1::Termi
         added: Some(proto_time(terminal.added_at)),
         revoked: optional_proto_time(terminal.revoked_at),
         // The number always fits, because ten failed attempts lock a terminal.
-        failures: u32::try_from(terminal.failure_count(now)).unwrap_or(u32::MAX),
+        failures: u32::try_from(terminal.recent_failed_attempts(now)).unwrap_or(u32::MAX),
         locked_until: terminal.locked_until(now).map(timestamp_to_proto),
         id: terminal.id,
     }

@@ -5,9 +5,9 @@ mod convert;
 pub(crate) mod secret;
 
 use domain::shop::{self, AddTerminal, PutShop, RevokeTerminal, UnlockTerminal};
-use domain::{Kind, Reply};
+use domain::{CommandKind, Reply};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::shop::v1;
@@ -31,10 +31,11 @@ impl LeaderHandler<v1::PutShopRequest> for ShopHandler {
         message: v1::PutShopRequest,
     ) -> Result<v1::PutShopResponse, Error> {
         let v1::Shop { id, name, .. } = message.shop.unwrap_or_default();
-        let name = Violations::collect(|v| v.check_name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
+        let name =
+            Violations::run_checks(|v| v.check_and_normalize_name("shop.name", &name, 1..=shop::NAME_CHARS_MAX))?;
         shop::check_id_and_name(&id, &name).map_err(invalid_field_from_refusal)?;
         let command = PutShop { id, name, expected_version: message.expected_version };
-        let reply = leader.replica.commit(leader.namespace, Kind::PutShop(command)).await?;
+        let reply = leader.replica.commit_enum_style_command(leader.namespace, CommandKind::PutShop(command)).await?;
         Ok(v1::PutShopResponse { shop: reply.shop.map(convert::shop_to_proto) })
     }
 }
@@ -63,7 +64,7 @@ impl AnyNodeHandler<v1::ListShopsRequest> for ShopHandler {
         &self,
         namespace: &str,
         message: v1::ListShopsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListShopsResponse, Error> {
         let list = ShopList { namespace: namespace.to_owned() };
         // `None`: list all partitions.
@@ -99,13 +100,16 @@ impl LeaderHandler<v1::AddTerminalRequest> for ShopHandler {
     ) -> Result<v1::AddTerminalResponse, Error> {
         let vault = self.node.commerce_vault()?;
         check_ids(&message.shop_id, &message.terminal_id)?;
-        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
+        let request_id = Violations::run_checks(|v| v.parse_request_id("request_id", &message.request_id))?;
         let plain_secret = secret::generate();
         let v1::AddTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         let secret_hash = secret::secret_hash(vault, leader.namespace, &shop, &terminal, &plain_secret);
         let reply = leader
             .replica
-            .commit(leader.namespace, Kind::AddTerminal(AddTerminal { shop, terminal, secret_hash, request_id }))
+            .commit_enum_style_command(
+                leader.namespace,
+                CommandKind::AddTerminal(AddTerminal { shop, terminal, secret_hash, request_id }),
+            )
             .await?;
         Ok(v1::AddTerminalResponse { terminal: terminal_in_reply(&reply), secret: plain_secret })
     }
@@ -119,8 +123,10 @@ impl LeaderHandler<v1::RevokeTerminalRequest> for ShopHandler {
     ) -> Result<v1::RevokeTerminalResponse, Error> {
         let v1::RevokeTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply =
-            leader.replica.commit(leader.namespace, Kind::RevokeTerminal(RevokeTerminal { shop, terminal })).await?;
+        let reply = leader
+            .replica
+            .commit_enum_style_command(leader.namespace, CommandKind::RevokeTerminal(RevokeTerminal { shop, terminal }))
+            .await?;
         Ok(v1::RevokeTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }
@@ -133,8 +139,10 @@ impl LeaderHandler<v1::UnlockTerminalRequest> for ShopHandler {
     ) -> Result<v1::UnlockTerminalResponse, Error> {
         let v1::UnlockTerminalRequest { shop_id: shop, terminal_id: terminal, .. } = message;
         check_ids(&shop, &terminal)?;
-        let reply =
-            leader.replica.commit(leader.namespace, Kind::UnlockTerminal(UnlockTerminal { shop, terminal })).await?;
+        let reply = leader
+            .replica
+            .commit_enum_style_command(leader.namespace, CommandKind::UnlockTerminal(UnlockTerminal { shop, terminal }))
+            .await?;
         Ok(v1::UnlockTerminalResponse { terminal: terminal_in_reply(&reply), replayed: reply.replayed })
     }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 /// The time after which a backup's hold on a fence expires, in case the node that takes the backup dies.
-pub const BACKUP_HOLD_TIMEOUT: Duration = Duration::from_secs(20);
+pub const BACKUP_STEP_BLOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A read-write lock for each partition. Steps share it, and a backup takes it exclusively.
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl StepFences {
         let guard = self.lock_of(partition).write_owned().await;
         self.0.lock().entry(partition).or_default().backup_hold = Some(BackupHold { id: hold_id, term, _guard: guard });
         tokio::spawn(async move {
-            tokio::time::sleep(BACKUP_HOLD_TIMEOUT).await;
+            tokio::time::sleep(BACKUP_STEP_BLOCK_TIMEOUT).await;
             self.release(partition, hold_id);
         });
     }

@@ -13,7 +13,7 @@ use domain::Reply;
 use domain::remote::Step;
 use domain::triggers::REMOTE_STEP_TOPIC;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
 use node::partition::{Partition, Replica, commands};
@@ -59,11 +59,11 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
         trigger_id,
         payload,
     };
-    let call = Call::with_timeout(ATTEMPT_TIMEOUT);
+    let call = CallContext::with_timeout(ATTEMPT_TIMEOUT);
     let mut error = "the other partition does not answer".to_owned();
     let call_until_success = async {
         loop {
-            match handler.call_leader(request.clone(), call).await {
+            match handler.handle_or_forward_to_leader(request.clone(), call).await {
                 Ok(answer) => return answer.reply,
                 Err(call_error) => error = call_error.to_string(),
             }
@@ -91,7 +91,7 @@ impl LeaderHandler<RunStepRequest> for StepHandler {
             .filter(|step| step.target_record_id() == message.record);
         let step = step.ok_or_else(|| Error::invalid("payload", "expected a step about this record"))?;
         let _fence_guard = self.fences.acquire_for_step(leader.replica.number()).await;
-        let reply = leader.replica.commit(leader.namespace, step.target_command()).await?;
+        let reply = leader.replica.commit_enum_style_command(leader.namespace, step.target_command()).await?;
         Ok(RunStepResponse { reply: reply.encode_to_vec().into() })
     }
 }

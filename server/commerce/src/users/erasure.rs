@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use domain::gift::{self, GiftPrivacyBusiness, PersonIdentifier, PrivacyAction, PrivacyCommand};
-use domain::users::{self, Kind};
-use node::call::Call;
+use domain::users::{self, CommandKind};
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use proto::user::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::store::Read;
@@ -21,10 +21,10 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Carries out the due erasures of the users of `partition` whenever this node leads it. Never returns.
 pub(super) async fn run(handler: &UserHandler, partition: &Partition) {
     loop {
-        sleep_until_aligned_tick(POLL_INTERVAL).await;
+        sleep_until_process_wide_tick(POLL_INTERVAL).await;
         while let Some(replica) = partition.replica_if_leader()
             && let Ok(Some(erasure)) =
-                replica.point_read_local(|rows| users::oldest_due_erasure(rows, replica.current_time()))
+                replica.small_read_local(|rows| users::oldest_due_erasure(rows, replica.current_time()))
         {
             if let Err(error) = erase_in_all_partitions(handler, partition, &erasure).await {
                 tracing::warn!(user = erasure.user, %error, "erasing a user's gifts failed, and will be retried");
@@ -45,14 +45,16 @@ async fn erase_in_all_partitions(
         let mut request =
             v1::EraseGiftsRequest { namespace: namespace.clone(), partition, user_id: user.clone(), before: 0 };
         loop {
-            request.before =
-                handler.handle_on_any_node(namespace, request.clone(), Call::with_timeout(BATCH_TIMEOUT)).await?.next;
+            request.before = handler
+                .handle_on_any_node(namespace, request.clone(), CallContext::with_timeout(BATCH_TIMEOUT))
+                .await?
+                .next;
             if request.before == 0 {
                 break;
             }
         }
     }
-    handler.commit_user_command(user_partition, namespace, user, Kind::FinishErasurePass(*due)).await.map(drop)
+    handler.commit_user_command(user_partition, namespace, user, CommandKind::FinishErasurePass(*due)).await.map(drop)
 }
 
 impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
@@ -60,7 +62,7 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::EraseGiftsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::EraseGiftsResponse, Error> {
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
         let partition = self.node.partition(message.partition)?;
@@ -79,7 +81,8 @@ impl AnyNodeHandler<v1::EraseGiftsRequest> for UserHandler {
         {
             return Ok(v1::EraseGiftsResponse { next: 0 });
         }
-        let answer = self.commit_user_command(partition, namespace, &user_id, Kind::EraseGifts(before)).await?;
+        let answer =
+            self.commit_user_command(partition, namespace, &user_id, CommandKind::EraseFromSentGifts(before)).await?;
         Ok(v1::EraseGiftsResponse { next: answer.erase_gifts_cursor })
     }
 }
@@ -90,7 +93,7 @@ async fn erase_from_received_gifts(partition: &Partition, namespace: &str, user:
     let mut cursor = Some(String::new());
     while let Some(after) = cursor {
         let search = |rows: &dyn Read| {
-            let (gifts, next) = person.find_gifts(rows, namespace, &after)?;
+            let (gifts, next) = person.find_page_of_gifts(rows, namespace, &after)?;
             // `true` erases the person as the recipient, not as the sender.
             Ok((person.erase_command(rows, namespace, &gifts, true)?, next))
         };

@@ -1,8 +1,8 @@
 //! Signing up and logging in.
 
 use bytes::Bytes;
-use domain::users::{self, Kind, LogIn, Session, SignUp, User};
-use node::call::Call;
+use domain::users::{self, CommandKind, LogIn, Session, SignUp, User};
+use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use proto::user::v1;
@@ -17,9 +17,9 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::SignUpRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SignUpResponse, Error> {
-        let (login_hash, partition) = self.parse_login(namespace, "login", &message.login)?;
+        let (login_hash, partition) = self.login_hash_and_partition(namespace, "login", &message.login)?;
         let password = optional_password(&message.password, message.without_password)?
             .map(passwords::validate_new_password)
             .transpose()?;
@@ -29,17 +29,20 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         // This check only avoids hashing the password for a login that is taken. Apply checks again, and decides
         // between concurrent sign-ups.
         if partition
-            .point_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
+            .small_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash))
             .await?
             .is_some()
         {
-            return Err(Error::Domain { partition: partition.number(), refusal: users::login_taken_refusal() });
+            return Err(Error::BusinessRefused {
+                partition: partition.number(),
+                refusal: users::login_taken_refusal(),
+            });
         }
         let password = match password {
-            Some(password) => Some(self.memory.hasher.acquire(call).await?.hash(password).await?),
+            Some(password) => Some(self.memory.hasher.acquire_permit(call).await?.hash(password).await?),
             None => None,
         };
-        let sign_up = |session| Kind::SignUp(SignUp { login_hash: login_hash.clone(), password, session });
+        let sign_up = |session| CommandKind::SignUp(SignUp { login_hash: login_hash.clone(), password, session });
         let session = self.open_session(partition, namespace, user_ref::generate_user_id(&login_hash), sign_up).await?;
         self.memory.login_throttle.reset(&login_hash);
         Ok(v1::SignUpResponse { session: Some(session) })
@@ -51,16 +54,16 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::LogInRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::LogInResponse, Error> {
-        let (login_hash, partition) = self.parse_login(namespace, "login", &message.login)?;
+        let (login_hash, partition) = self.login_hash_and_partition(namespace, "login", &message.login)?;
         let password =
             optional_password(&message.password, message.without_password)?.map(passwords::normalize).transpose()?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         let stored =
-            partition.point_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash)).await?;
+            partition.small_read_linearizable(|rows| users::get_by_login_hash(rows, namespace, &login_hash)).await?;
         let (id, verified_password) = match password {
             Some(password) => {
                 self.verify_password(&login_hash, stored, password, call).await.map(|user| (user.id, user.password))?
@@ -68,7 +71,7 @@ impl AnyNodeHandler<v1::LogInRequest> for UserHandler {
             // With `without_password`, a service opens the session on the user's behalf.
             None => (stored.ok_or_else(|| not_found(partition.number(), "user"))?.id, None),
         };
-        let log_in = |session| Kind::LogIn(LogIn { session, verified_password });
+        let log_in = |session| CommandKind::LogIn(LogIn { session, verified_password });
         Ok(v1::LogInResponse { session: Some(self.open_session(partition, namespace, id, log_in).await?) })
     }
 }
@@ -79,14 +82,14 @@ impl UserHandler {
         login_hash: &Bytes,
         user: Option<User>,
         password: String,
-        call: Call,
+        call: CallContext,
     ) -> Result<User, Error> {
         let throttle = &self.memory.login_throttle;
         let clock = self.node.clock();
         // The first check rejects a locked login before it waits for the hasher. The attempt counts only once it has a
         // permit.
         throttle.check(login_hash, clock.monotonic_time())?;
-        let permit = self.memory.hasher.acquire(call).await?;
+        let permit = self.memory.hasher.acquire_permit(call).await?;
         throttle.check_and_record_attempt(login_hash, clock.monotonic_time())?;
         let is_correct = permit.verify(password, user.as_ref().and_then(|user| user.password.clone())).await?;
         let user =
@@ -100,13 +103,13 @@ impl UserHandler {
         partition: &Partition,
         namespace: &str,
         user_id: String,
-        build_command: impl FnOnce(Session) -> Kind,
+        build_command: impl FnOnce(Session) -> CommandKind,
     ) -> Result<v1::Session, Error> {
         let token = SessionToken::generate(namespace, &user_id);
         let session = Session {
             token_hash: SessionToken::hash(&token),
             // A restore changes the epoch, which ends all earlier sessions.
-            epoch: cluster_epoch(&partition.require_local_replica()?)?,
+            cluster_epoch: cluster_epoch(&partition.require_local_replica()?)?,
             // Apply sets the expiry time.
             expires_at: 0,
         };

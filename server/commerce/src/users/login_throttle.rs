@@ -52,7 +52,7 @@ fn check_attempt_times(times: &[Duration], now: Duration) -> Result<(), Error> {
         [first, .., last]
             if times.len() == UNTHROTTLED_ATTEMPTS && last < first + ATTEMPT_WINDOW && now < last + THROTTLE_DELAY =>
         {
-            Err(Error::TooManyTries { retry_after: THROTTLE_DELAY.min(last + THROTTLE_DELAY - now) })
+            Err(Error::TooManyWrongPasswords { retry_after: THROTTLE_DELAY.min(last + THROTTLE_DELAY - now) })
         }
         _ => Ok(()),
     }

@@ -1,7 +1,7 @@
 //! The calls with which services and operators manage users.
 
-use domain::users::{Block, Kind, User};
-use node::call::Call;
+use domain::users::{Block, CommandKind, User};
+use node::call::CallContext;
 use node::error::{Error, not_found};
 use node::partition::Partition;
 use node::validate::Violations;
@@ -17,7 +17,7 @@ impl AnyNodeHandler<v1::GetUserRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::GetUserRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::GetUserResponse, Error> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -33,7 +33,7 @@ impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::SetPasswordRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SetPasswordResponse, Error> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         let password = passwords::validate_new_password(&message.password)?;
@@ -41,9 +41,11 @@ impl AnyNodeHandler<v1::SetPasswordRequest> for UserHandler {
             return Ok(response);
         }
         let user = find_user(partition, namespace, &user_ref).await?;
-        let password_hash = self.memory.hasher.acquire(call).await?.hash(password).await?;
-        let user =
-            self.commit_user_command(partition, namespace, &user.id, Kind::SetPassword(password_hash)).await?.user;
+        let password_hash = self.memory.hasher.acquire_permit(call).await?.hash(password).await?;
+        let user = self
+            .commit_user_command(partition, namespace, &user.id, CommandKind::SetPassword(password_hash))
+            .await?
+            .user;
         self.memory.login_throttle.reset(&user.login_hash);
         // A restore from backup brings the old password back. Operators find the affected users by this log line.
         tracing::info!(namespace, user = user.id, "a password was replaced");
@@ -56,17 +58,17 @@ impl AnyNodeHandler<v1::BlockUserRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::BlockUserRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::BlockUserResponse, Error> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         let mut v = Violations::new();
-        let reason = v.check_name("reason", &message.reason, 0..=200);
-        let block = v.finish(Block { blocked: !message.undo, reason })?;
+        let reason = v.check_and_normalize_name("reason", &message.reason, 0..=200);
+        let block = v.into_result(Block { blocked: !message.undo, reason })?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         let user = find_user(partition, namespace, &user_ref).await?;
-        let user = self.commit_user_command(partition, namespace, &user.id, Kind::Block(block)).await?.user;
+        let user = self.commit_user_command(partition, namespace, &user.id, CommandKind::Block(block)).await?.user;
         Ok(v1::BlockUserResponse { user: Some(user_to_proto(partition, user)?) })
     }
 }
@@ -76,14 +78,14 @@ impl AnyNodeHandler<v1::EraseUserRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::EraseUserRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::EraseUserResponse, Error> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
         let user = find_user(partition, namespace, &user_ref).await?;
-        self.commit_user_command(partition, namespace, &user.id, Kind::Erase(())).await?;
+        self.commit_user_command(partition, namespace, &user.id, CommandKind::Erase(())).await?;
         // After a restore from backup, operators use this log line to repeat erasures.
         tracing::info!(namespace, user = user.id, "a user was erased");
         Ok(v1::EraseUserResponse { user_id: user.id })
@@ -92,7 +94,7 @@ impl AnyNodeHandler<v1::EraseUserRequest> for UserHandler {
 
 async fn find_user(partition: &Partition, namespace: &str, user_ref: &UserRef) -> Result<User, Error> {
     partition
-        .point_read_linearizable(|rows| user_ref.read_user(rows, namespace))
+        .small_read_linearizable(|rows| user_ref.read_user(rows, namespace))
         .await?
         .ok_or_else(|| not_found(partition.number(), "user"))
 }

@@ -2,7 +2,7 @@
 //! (`rights`), and user management (`manage`, `erasure`). The leader of the user's partition serves each call;
 //! `user_ref` finds that partition. `commerce_lookups` has the lookups that authentication and auditing need.
 
-mod customers;
+mod commerce_lookups;
 mod erasure;
 mod login;
 mod login_throttle;
@@ -14,7 +14,7 @@ mod user_ref;
 
 use std::sync::Arc;
 
-use domain::users::{Answer, Command, Kind, Users};
+use domain::users::{Answer, Command, CommandKind, UserBusiness};
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -33,7 +33,7 @@ rpc::handler!(UserHandler: UserService);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<user_ref::UserIdQuery>();
+    node.queries().register::<user_ref::UserIdQuery>();
 }
 
 /// A node's in-memory state for users.
@@ -58,7 +58,7 @@ impl UserMemory {
 
 /// Checks sessions and carries out erasures for a partition, until dropped.
 pub(crate) async fn run(handler: UserHandler, partition: Partition) {
-    tokio::join!(sessions::run(&handler, partition.number()), erasure::run(&handler, &partition));
+    tokio::join!(sessions::send_queued_checks(&handler, partition.number()), erasure::run(&handler, &partition));
 }
 
 impl UserHandler {
@@ -67,13 +67,14 @@ impl UserHandler {
         partition: &Partition,
         namespace: &str,
         user: &str,
-        kind: Kind,
+        kind: CommandKind,
     ) -> Result<Answer, Error> {
-        let ends_sessions = matches!(kind, Kind::LogOut(_) | Kind::SetPassword(_) | Kind::Block(_));
+        let ends_sessions =
+            matches!(kind, CommandKind::LogOut(_) | CommandKind::SetPassword(_) | CommandKind::Block(_));
         let command = Command { user: user.to_owned(), kind: Some(kind) };
         let outcome = match ends_sessions {
-            true => partition.commit_even_if_disk_low::<Users>(namespace, command).await?,
-            false => partition.commit_business_command::<Users>(namespace, command).await?,
+            true => partition.commit_even_if_disk_low::<UserBusiness>(namespace, command).await?,
+            false => partition.commit_business_command::<UserBusiness>(namespace, command).await?,
         };
         Ok(outcome.answer)
     }
@@ -81,5 +82,5 @@ impl UserHandler {
 
 /// Returns the cluster epoch, which a restore from backup raises.
 fn cluster_epoch(replica: &Replica) -> Result<u64, Error> {
-    Ok(replica.point_read_local(scheduler::read::meta)?.epoch)
+    Ok(replica.small_read_local(scheduler::read::meta)?.epoch)
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use argon2::{Algorithm, Argon2, Params, Version};
 use bytes::Bytes;
 use domain::users::PasswordHash;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use subtle::ConstantTimeEq;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -34,7 +34,7 @@ impl PasswordHasher {
 
     /// Waits for a permit for at most half of the call's remaining time, so that no hash is computed for a caller that
     /// has timed out.
-    pub async fn acquire(&self, call: Call) -> Result<HashPermit, Error> {
+    pub async fn acquire_permit(&self, call: CallContext) -> Result<HashPermit, Error> {
         let overloaded =
             || Error::Overloaded { what: "the queue of passwords to hash", retry_after: Duration::from_secs(2) };
         let _waiting = self.queue_permits.try_acquire().map_err(|_| overloaded())?;
@@ -118,8 +118,9 @@ mod tests {
     #[tokio::test]
     async fn one_password_is_hashed_while_a_hundred_wait() {
         let hasher = PasswordHasher::new(1);
-        let call = Call::with_timeout(Duration::from_secs(600));
-        let mut turns: Vec<_> = (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.acquire(call)))).collect();
+        let call = CallContext::with_timeout(Duration::from_secs(600));
+        let mut turns: Vec<_> =
+            (0..200).map(|_| Box::pin(tokio::task::unconstrained(hasher.acquire_permit(call)))).collect();
         let first: Vec<_> = turns.iter_mut().map(FutureExt::now_or_never).collect();
         assert!(matches!(first[0], Some(Ok(_))));
         assert!(first[1..=100].iter().all(Option::is_none));

@@ -45,7 +45,7 @@ impl UserHandler {
             }
             _ => return bind_request_to_user(caller, &token.text, method, message),
         };
-        self.sales.check_buyer(caller, &sale_id, &order_id).await?;
+        self.sales.reject_other_users_order(caller, &sale_id, &order_id).await?;
         Ok(message)
     }
 }
@@ -60,31 +60,53 @@ fn bind_request_to_user(caller: &Caller, token: &str, method: &str, message: Byt
             .as_ref()
             .is_some_and(|payment| !payment.order_id.is_empty() && payment.order_id != request.gift_id);
         reject_service_only(names_other_order, "a payment.order_id other than the id of the gift")?;
-        caller.bind_user_id(&mut request.sender.get_or_insert_default().id)
+        caller.fill_or_check_user_id(&mut request.sender.get_or_insert_default().id)
     });
-    rules.apply_if_type_matches(|request: &mut gift::GetGiftRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply_if_type_matches(|request: &mut gift::ListGiftsRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply_if_type_matches(|request: &mut gift::EditGiftRequest| caller.bind_user_id(&mut request.sender_id));
-    rules.apply_if_type_matches(|request: &mut gift::CancelGiftRequest| caller.bind_user_id(&mut request.sender_id));
+    rules.apply_if_type_matches(|request: &mut gift::GetGiftRequest| {
+        caller.fill_or_check_user_id(&mut request.sender_id)
+    });
+    rules.apply_if_type_matches(|request: &mut gift::ListGiftsRequest| {
+        caller.fill_or_check_user_id(&mut request.sender_id)
+    });
+    rules.apply_if_type_matches(|request: &mut gift::EditGiftRequest| {
+        caller.fill_or_check_user_id(&mut request.sender_id)
+    });
+    rules.apply_if_type_matches(|request: &mut gift::CancelGiftRequest| {
+        caller.fill_or_check_user_id(&mut request.sender_id)
+    });
     rules.apply_if_type_matches(|request: &mut notification::ListNotificationsRequest| {
-        caller.bind_user_id(&mut request.sender_id)
+        caller.fill_or_check_user_id(&mut request.sender_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::PlaceOrderRequest| {
         // An order with `given_by` is issued by staff, free of charge.
         reject_service_only(!request.given_by.is_empty(), "given_by")?;
-        caller.bind_user_id(&mut request.user_id)
+        caller.fill_or_check_user_id(&mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::JoinLineRequest| {
         reject_service_only(request.priority, "priority")?;
-        caller.bind_user_id(&mut request.user_id)
+        caller.fill_or_check_user_id(&mut request.user_id)
     });
-    rules.apply_if_type_matches(|request: &mut sale::ListOrdersRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut sale::ListVouchersRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut sale::GetPlaceRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut sale::EnterLineRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut sale::LeaveLineRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut wallet::GetWalletRequest| caller.bind_user_id(&mut request.user_id));
-    rules.apply_if_type_matches(|request: &mut wallet::ListMovementsRequest| caller.bind_user_id(&mut request.user_id));
+    rules.apply_if_type_matches(|request: &mut sale::ListOrdersRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::ListVouchersRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::GetPlaceRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::EnterLineRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut sale::LeaveLineRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut wallet::GetWalletRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
+    rules.apply_if_type_matches(|request: &mut wallet::ListMovementsRequest| {
+        caller.fill_or_check_user_id(&mut request.user_id)
+    });
     rules.apply_if_type_matches(|request: &mut user::LogOutRequest| {
         reject_service_only(!request.token.is_empty() && request.token != token, "the token of another session")?;
         token.clone_into(&mut request.token);
@@ -103,24 +125,24 @@ fn authorize_anonymous_call(caller: &Caller, method: &str, message: Bytes) -> Re
     }
     let mut rules = RuleMatcher { method, message: &message, result: None };
     rules.apply_if_type_matches(|request: &mut sale::GetSaleRequest| {
-        read_access::bind_reader_id(caller, &mut request.user_id)
+        read_access::bind_user_or_anonymous_id(caller, &mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::ListSeatsRequest| {
-        read_access::bind_reader_id(caller, &mut request.user_id)
+        read_access::bind_user_or_anonymous_id(caller, &mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut sale::ListShowsRequest| {
-        read_access::bind_reader_id(caller, &mut request.user_id)
+        read_access::bind_user_or_anonymous_id(caller, &mut request.user_id)
     });
     rules.apply_if_type_matches(|request: &mut user::SignUpRequest| {
         // Reserve logins such as `kakao:4711` for services, so that another user cannot claim one before its owner
         // does.
-        reject_service_only(input::text::normalize_line(&request.login).contains(':'), "a login with a colon")?;
+        reject_service_only(input::text::normalize_single_line(&request.login).contains(':'), "a login with a colon")?;
         reject_service_only(request.without_password, "without_password")
     });
     rules.apply_if_type_matches(|request: &mut user::LogInRequest| {
         reject_service_only(request.without_password, "without_password")
     });
-    rules.result.unwrap_or_else(|| Err(Error::Forbidden { why: format!("{method} needs an API key") }))
+    rules.result.unwrap_or_else(|| Err(Error::ResourceDenied { why: format!("{method} needs an API key") }))
 }
 
 /// Selects the rule for a call by the type of its request.
@@ -145,5 +167,5 @@ impl RuleMatcher<'_> {
 
 /// Rejects a request that uses `what`, which only a caller with a service key may use.
 fn reject_service_only(is_used: bool, what: &str) -> Result<(), Error> {
-    if is_used { Err(Error::Forbidden { why: format!("{what} needs a service key") }) } else { Ok(()) }
+    if is_used { Err(Error::ResourceDenied { why: format!("{what} needs a service key") }) } else { Ok(()) }
 }

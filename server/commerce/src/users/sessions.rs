@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use domain::keys;
-use domain::users::{self, Kind};
-use node::call::Call;
+use domain::users::{self, CommandKind};
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::RetryHorizon;
 use node::wire::timestamp_to_proto;
@@ -52,7 +52,7 @@ impl Default for SessionCheckQueue {
 }
 
 /// Sends the queued checks of a partition to its leader, one batch at a time.
-pub(super) async fn run(handler: &UserHandler, partition: u32) {
+pub(super) async fn send_queued_checks(handler: &UserHandler, partition: u32) {
     let mut queue = handler.memory.session_check_queues[partition as usize].receiver.lock().await;
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, TOKENS_PER_BATCH_MAX).await > 0 {
@@ -61,7 +61,7 @@ pub(super) async fn run(handler: &UserHandler, partition: u32) {
         let answer = handler.handle_on_any_node(
             "",
             v1::CheckSessionsRequest { partition, tokens },
-            Call::with_timeout(CHECK_TIMEOUT),
+            CallContext::with_timeout(CHECK_TIMEOUT),
         );
         let Ok(answer) = tokio::time::timeout(CHECK_TIMEOUT, answer).await else { continue };
         for (index, caller) in callers.into_iter().enumerate() {
@@ -94,7 +94,7 @@ impl UserHandler {
 
     /// Resolves when a session has ended, or can no longer be checked.
     pub(crate) fn wait_for_session_end(self, token: Arc<SessionToken>) -> impl Future<Output = Error> {
-        let mut subscription = self.subscribe_to_user(&token);
+        let mut subscription = self.subscribe_to_user_changes(&token);
         let mut last_checked = Instant::now();
         async move {
             loop {
@@ -111,7 +111,7 @@ impl UserHandler {
         }
     }
 
-    pub(super) fn subscribe_to_user(&self, token: &SessionToken) -> RecordSubscription {
+    pub(super) fn subscribe_to_user_changes(&self, token: &SessionToken) -> RecordSubscription {
         let watch_id = users::watch_id(&token.user_id);
         let row_key = keys::user(&token.namespace, &token.user_id);
         RecordSubscription::new(
@@ -129,7 +129,7 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         &self,
         _: &str,
         message: v1::CheckSessionsRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::CheckSessionsResponse, Error> {
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -140,7 +140,7 @@ impl AnyNodeHandler<v1::CheckSessionsRequest> for UserHandler {
         // A restore raises the epoch, which ends the sessions of earlier epochs.
         let epoch = cluster_epoch(replica)?;
         let now = replica.current_time();
-        let expires_ms = replica.point_read_local(|rows| {
+        let expires_ms = replica.small_read_local(|rows| {
             message.tokens.iter().map(|text| session_expiry_ms(rows, text, epoch, now)).collect()
         })?;
         Ok(v1::CheckSessionsResponse { expires_ms })
@@ -152,7 +152,7 @@ impl AnyNodeHandler<v1::CheckSessionRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::CheckSessionRequest,
-        _: Call,
+        _: CallContext,
     ) -> Result<v1::CheckSessionResponse, Error> {
         let token = parse_token(namespace, &message.token)?;
         let expires_at = Some(timestamp_to_proto(self.check_session(&token).await?));
@@ -167,19 +167,19 @@ impl AnyNodeHandler<v1::LogOutRequest> for UserHandler {
         &self,
         namespace: &str,
         message: v1::LogOutRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::LogOutResponse, Error> {
         let token = parse_token(namespace, &message.token)?;
         let partition = self.node.partition_of_hash_slot(token.hash_slot);
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
-        if partition.point_read_linearizable(|rows| users::get(rows, namespace, &token.user_id)).await?.is_some() {
+        if partition.small_read_linearizable(|rows| users::get(rows, namespace, &token.user_id)).await?.is_some() {
             self.commit_user_command(
                 partition,
                 namespace,
                 &token.user_id,
-                Kind::LogOut(SessionToken::hash(&token.text)),
+                CommandKind::LogOut(SessionToken::hash(&token.text)),
             )
             .await?;
         }

@@ -45,18 +45,23 @@ impl Query for UserIdQuery {
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
         let Some(user_ref) = &self.user_ref else { return Ok(String::new()) };
-        Ok(replica.point_read_local(|rows| user_ref.read_user(rows, &self.namespace))?.unwrap_or_default().id)
+        Ok(replica.small_read_local(|rows| user_ref.read_user(rows, &self.namespace))?.unwrap_or_default().id)
     }
 }
 
 impl UserHandler {
     /// Validates a login, and returns its keyed hash and its partition.
-    pub(super) fn parse_login(&self, namespace: &str, field: &str, given: &str) -> Result<(Bytes, &Partition), Error> {
+    pub(super) fn login_hash_and_partition(
+        &self,
+        namespace: &str,
+        field: &str,
+        given: &str,
+    ) -> Result<(Bytes, &Partition), Error> {
         let mut v = Violations::new();
-        let login = v.check_name(field, given, 1..=128).to_lowercase();
+        let login = v.check_and_normalize_name(field, given, 1..=128).to_lowercase();
         // Only a text in the form of a user id has a hash slot.
         v.require(hash_slot_of_user_id(&login).is_none(), field, || "expected a login, got a user id".into());
-        v.finish(())?;
+        v.into_result(())?;
         let hash = self.node.commerce_vault()?.keyed_hash(&["login", namespace], &login);
         let partition = self.node.partition_of_hash_slot(hash_slot_of_login(&hash));
         Ok((hash, partition))
@@ -67,7 +72,7 @@ impl UserHandler {
         match hash_slot_of_user_id(given.trim()) {
             Some(slot) => Ok((UserRef::Id(given.trim().to_ascii_lowercase()), self.node.partition_of_hash_slot(slot))),
             None => self
-                .parse_login(namespace, "user", given)
+                .login_hash_and_partition(namespace, "user", given)
                 .map(|(hash, partition)| (UserRef::LoginHash(hash), partition)),
         }
     }

@@ -1,7 +1,7 @@
 //! Explains an error from its reason and its metadata.
 
 use node::error::Error;
-use node::security::api_keys::Right;
+use node::security::api_keys::DeniableRight;
 use proto::gift::v1::GiftState;
 use proto::sale::v1::{OrderState, VoucherState};
 use rpc::http::Problem;
@@ -90,7 +90,7 @@ impl Cx {
         let caller = self.signed_in_caller.as_ref()?;
         let topics = caller.key_scope().map(|scope| scope.topics.join(", ")).unwrap_or_default();
         let text = match error {
-            Error::RightDenied { right, .. } if *right == Right::FullData.name() => {
+            Error::RightDenied { right, .. } if *right == DeniableRight::FullData.name() => {
                 tr!(
                     self,
                     "이 키로는 개인정보를 보거나 바꿀 수 없습니다.",

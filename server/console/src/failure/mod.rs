@@ -22,7 +22,7 @@ impl Cx {
             let lines = problem
                 .errors()
                 .iter()
-                .map(|field_error| self.labelled_violation(&field_error.field, &field_error.expected));
+                .map(|field_error| self.violation_text_with_field_label(&field_error.field, &field_error.expected));
             return Notice::new(Tone::Bad, title, lines);
         } else if violations::is_already_translated(&detail) {
             return Notice::new(Tone::Bad, title, [detail]);
@@ -52,7 +52,7 @@ impl Cx {
     }
 
     fn is_marketer_or_support(&self) -> bool {
-        self.signed_in_caller.as_ref().is_some_and(Caller::is_staff)
+        self.signed_in_caller.as_ref().is_some_and(Caller::is_marketer_or_support)
     }
 
     /// Returns a section with the blocks, or with the error. If a section fails while its page refreshes itself, the

@@ -80,7 +80,7 @@ impl Cx {
     }
 
     /// Returns a violation prefixed with the label of its field, for a notice that is not shown beside that field.
-    pub(super) fn labelled_violation(&self, field: &str, description: &str) -> String {
+    pub(super) fn violation_text_with_field_label(&self, field: &str, description: &str) -> String {
         let text = self.violation_text(field, description);
         let name = normalized_name(field);
         match FIELDS

@@ -21,16 +21,16 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             ["default".to_owned()].into_iter().chain(others).collect()
         }),
     };
-    let link = |name: &String| cx.link(name, cx.home_screen(), &[("ns", name)]);
+    let link = |name: &String| cx.link_if_permitted(name, cx.home_screen(), &[("ns", name)]);
     let namespaces = names.map(|names| vec![Block::links(names.iter().map(link))]);
 
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
-    if cx.form_error.is_none() && cx.has_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
+    if cx.form_error.is_none() && cx.has_non_empty_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
         return Err(Error::invalid("zone", expected));
     }
     let zone: Field = cx.field_with_default("zone", cx.t("시간대", "Time zone"), cx.zone_name()).required();
     // The form only reloads this screen with the zone as a parameter. `&[]`: no extra hidden fields.
-    let form = cx.filter_form("settings", &[], cx.t("저장", "Save")).fields([zone.example("Asia/Seoul")]);
+    let form = cx.new_filter_form("settings", &[], cx.t("저장", "Save")).fields([zone.with_placeholder("Asia/Seoul")]);
     let note = cx.t(
         "이 브라우저에서 모든 시각을 이 시간대로 표시하고 입력합니다.",
         "In this browser, all times are shown and read in this zone.",

@@ -12,9 +12,9 @@ use crate::view::{Block, Input, Notice, Page, Reply, Section, Tone};
 
 pub fn show(cx: &Cx) -> Reply {
     let hint = cx.t("API 키 ID.SECRET에서 점 뒤의 부분입니다.", "The part after the dot in your API key, ID.SECRET.");
-    let mut form = cx.post_form("sign-in", &cx.params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
-        cx.field("id", cx.t("키 ID", "Key id")).input(Input::Username).required(),
-        cx.field("secret", cx.t("시크릿", "Secret")).input(Input::Password).required().hint(hint),
+    let mut form = cx.new_post_form("sign-in", &cx.params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
+        cx.field("id", cx.t("키 ID", "Key id")).with_input_type(Input::Username).required(),
+        cx.field("secret", cx.t("시크릿", "Secret")).with_input_type(Input::Password).required().hint(hint),
     ]);
     // Remove the namespace parameter `ns`, so that the person starts in the first namespace that the API key lists.
     form.hidden.retain(|(name, _)| name != "ns");
@@ -24,14 +24,14 @@ pub fn show(cx: &Cx) -> Reply {
     );
     let ended = Notice::new(Tone::Warning, cx.t("로그인이 만료되었습니다", "Your sign-in has ended"), [why.to_owned()]);
     // The parameter `form` means that a POST was redirected here.
-    let blocks = cx.has_param("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
+    let blocks = cx.has_non_empty_param("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
     Page::new(cx.t("콘솔 로그인", "Sign in to the console"), vec![Section::new("", blocks)]).into()
 }
 
 /// Checks the credentials. Returns the API key, and the URL of the page that the person wanted.
 pub async fn submit(cx: &Cx) -> Result<(Arc<ApiKey>, String), Error> {
-    let id = input::text::normalize_ascii(cx.param("id")).to_lowercase();
-    let secret = input::text::normalize_ascii(cx.param("secret"));
+    let id = input::text::fold_lookalikes_and_trim(cx.param("id")).to_lowercase();
+    let secret = input::text::fold_lookalikes_and_trim(cx.param("secret"));
     // People often paste the whole `ID.SECRET` into the secret's field.
     let secret = secret.strip_prefix(&format!("{id}.")).unwrap_or(&secret);
     let Ok(CallerIdentity::Key(key)) =

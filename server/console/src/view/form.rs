@@ -94,11 +94,11 @@ impl Field {
         Field { hint: hint.into(), ..self }
     }
 
-    pub fn example(self, example: &'static str) -> Field {
+    pub fn with_placeholder(self, example: &'static str) -> Field {
         Field { example, ..self }
     }
 
-    pub fn input(self, input: Input) -> Field {
+    pub fn with_input_type(self, input: Input) -> Field {
         Field { input, ..self }
     }
 

@@ -17,7 +17,7 @@ pub use chart::{Bar, Chart};
 pub use form::{Field, Form, Input};
 use input::number::format_with_commas;
 use json::Json;
-pub use table::{Row, Selection, Table};
+pub use table::{CheckedRowsForm, Row, Table};
 
 /// The number of rows on one page of a list.
 pub const PAGE_SIZE: u32 = 50;
@@ -109,7 +109,7 @@ impl Section {
         Section { refresh_id: id, ..self }
     }
 
-    pub fn without_frame(self) -> Section {
+    pub fn without_border(self) -> Section {
         Section { is_bare: true, ..self }
     }
 }
@@ -149,7 +149,7 @@ pub enum Block {
 
 impl Block {
     /// Returns a list of names and values, without the empty ones.
-    pub fn facts<N: Into<String>>(facts: impl IntoIterator<Item = (N, Cell)>) -> Block {
+    pub fn non_empty_facts<N: Into<String>>(facts: impl IntoIterator<Item = (N, Cell)>) -> Block {
         let is_empty =
             |cell: &Cell| matches!(cell, Cell::Text(text) | Cell::Id(text) | Cell::NoWrap(text) if text.is_empty());
         Block::Facts(
@@ -275,7 +275,7 @@ impl Link {
         Link { tone: Tone::Info, ..self }
     }
 
-    pub fn dangerous(self) -> Link {
+    pub fn with_bad_tone(self) -> Link {
         Link { tone: Tone::Bad, ..self }
     }
 }

@@ -14,7 +14,7 @@ pub struct Table {
     pub(super) rows: Vec<(String, Vec<Cell>)>,
     /// The text that replaces a table without rows.
     pub(super) empty: &'static str,
-    pub selection: Option<Selection>,
+    pub selection: Option<CheckedRowsForm>,
 }
 
 impl Table {
@@ -51,7 +51,7 @@ impl<const N: usize> From<[Cell; N]> for Row<N> {
 
 /// The form that sends the keys of the checked rows to the console screen that is named `selected`.
 #[derive(Clone)]
-pub struct Selection {
+pub struct CheckedRowsForm {
     /// The names and values of the form's hidden fields.
     pub hidden: Vec<(String, String)>,
     /// For each button: its value of the form field `action`, its text and its colour.

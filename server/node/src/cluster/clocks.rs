@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn single_and_old_samples_do_not_count() {
-        let member = |node| raft::Member { node, endpoint: String::new(), peer_endpoint: String::new() };
+        let member = |node| raft::Member { node, client_endpoint: String::new(), peer_endpoint: String::new() };
         let clocks = ClockOffsets::default();
         let members = [1, 2, 3].map(member);
         for (ahead_ms, is_wrong) in [(DAY, false), (0, false), (DAY, false), (DAY, false), (DAY, true)] {

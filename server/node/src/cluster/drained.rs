@@ -26,7 +26,7 @@ impl DrainedNodes {
 
     /// Makes the marker file match the current state of this node. The state is read under the lock, so concurrent
     /// calls cannot leave an older one on disk. Blocks.
-    pub fn save_own_marker(&self, own_id: u64, dir: &Path) -> io::Result<()> {
+    pub fn save_own_drain_state(&self, own_id: u64, dir: &Path) -> io::Result<()> {
         let _saving = self.marker_write_lock.lock();
         write_marker(dir, self.contains(own_id))
     }
@@ -44,7 +44,7 @@ impl DrainedNodes {
 const MARKER_FILE: &str = "DRAINED";
 
 /// Returns whether the node of this data directory is drained.
-pub fn has_marker(dir: &Path) -> bool {
+pub fn has_marker_file(dir: &Path) -> bool {
     dir.join(MARKER_FILE).exists()
 }
 
@@ -69,7 +69,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         for drained in [false, true, true, false, false] {
             write_marker(dir.path(), drained).unwrap();
-            assert_eq!(has_marker(dir.path()), drained);
+            assert_eq!(has_marker_file(dir.path()), drained);
         }
     }
 }

@@ -2,7 +2,7 @@
 //! support it (see `scheduler::upgrade`).
 //!
 //! A peer is **outdated** if its build is older than the previous release. It would halt at the entries of this build,
-//! so Raft treats it as unreachable ([`raft::Admission`]).
+//! so Raft treats it as unreachable ([`raft::HandshakeCheck`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use raft::Admission;
-use scheduler::upgrade::{LEVEL_PREVIOUS, RELEASE_PREVIOUS, level_to_write, max_supported_level};
+use raft::HandshakeCheck;
+use scheduler::upgrade::{PREVIOUS_RELEASE_LEVEL, RELEASE_PREVIOUS, level_to_write, max_supported_level};
 use tokio::time::Instant;
 
-use super::protocol::{BuildLevel, FEATURE_LEVEL, WireFormat};
+use super::protocol::{GET_FEATURE_LEVEL, MaxSupportedLevel, WireFormat};
 use crate::partition::Partition;
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const POLL_TIMEOUT: Duration = Duration::from_millis(400);
@@ -43,7 +43,7 @@ impl PeerLevels {
     /// Returns whether another node is known to run a build without this feature level. Outdated nodes do not count,
     /// because they cannot become leaders.
     pub fn has_build_below(&self, level: u32) -> bool {
-        self.0.lock().values().any(|reported| (LEVEL_PREVIOUS..level).contains(&reported.level))
+        self.0.lock().values().any(|reported| (PREVIOUS_RELEASE_LEVEL..level).contains(&reported.level))
     }
 
     /// Returns the alarm for a node that is running an outdated build.
@@ -61,7 +61,7 @@ impl PeerLevels {
         level: u32,
     ) -> Option<String> {
         let node = member.node;
-        let Ok(reply) = FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
+        let Ok(reply) = GET_FEATURE_LEVEL.ask_at_address(raft, member, &(), POLL_INTERVAL).await else {
             return self.outdated_build_alarm(node);
         };
         let supported = Some(self.record(node, reply)).filter(|supported| *supported < level)?;
@@ -74,7 +74,7 @@ impl PeerLevels {
     /// Describes the problem of a node that is running an outdated build.
     fn describe_if_outdated(&self, node: u64) -> Option<String> {
         let ReportedLevel { level, reported_at: at } = *self.0.lock().get(&node)?;
-        (level < LEVEL_PREVIOUS && at.elapsed() < OUTDATED_REPORT_LIFETIME).then(|| {
+        (level < PREVIOUS_RELEASE_LEVEL && at.elapsed() < OUTDATED_REPORT_LIFETIME).then(|| {
             format!(
                 "node {node} runs a release older than {RELEASE_PREVIOUS} (feature level {level}), which cannot be in \
                  one cluster with this release"
@@ -90,8 +90,8 @@ impl PeerLevels {
     /// done so while this node was down.
     fn reason_to_stop(&self, others: &[u64], level_in_force: u32) -> Option<String> {
         let problem = others.iter().find_map(|node| self.describe_if_outdated(*node))?;
-        let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(LEVEL_PREVIOUS)).count();
-        let is_cluster_upgraded = level_in_force >= LEVEL_PREVIOUS || upgraded * 2 > others.len() + 1;
+        let upgraded = 1 + others.iter().filter(|node| self.reported_by(**node) > Some(PREVIOUS_RELEASE_LEVEL)).count();
+        let is_cluster_upgraded = level_in_force >= PREVIOUS_RELEASE_LEVEL || upgraded * 2 > others.len() + 1;
         (!is_cluster_upgraded).then(|| {
             format!(
                 "{problem}. Either start this node with the release of that node, and upgrade the cluster in steps \
@@ -102,31 +102,31 @@ impl PeerLevels {
 
     /// Returns the highest level that this node and all of `others` support, and at least that of the previous release.
     fn common_level(&self, others: impl Iterator<Item = u64>) -> u32 {
-        level_to_write(LEVEL_PREVIOUS, max_supported_level(), others.map(|node| self.reported_by(node)))
+        level_to_write(PREVIOUS_RELEASE_LEVEL, max_supported_level(), others.map(|node| self.reported_by(node)))
     }
 
     /// Asks a node for its level. One that does not respond may be down for an upgrade, so its last level stays valid.
     async fn refresh(&self, raft: &raft::Node<PartitionMachine>, node: u64) {
-        if let Ok(reply) = FEATURE_LEVEL.ask(raft, node, &(), POLL_TIMEOUT).await {
+        if let Ok(reply) = GET_FEATURE_LEVEL.ask(raft, node, &(), POLL_TIMEOUT).await {
             self.record(node, reply);
         }
     }
 
     /// Records a node's response, and returns the level.
-    fn record(&self, node: u64, BuildLevel(level): BuildLevel) -> u32 {
+    fn record(&self, node: u64, MaxSupportedLevel(level): MaxSupportedLevel) -> u32 {
         self.0.lock().insert(node, ReportedLevel { level, reported_at: Instant::now() });
         level
     }
 }
 
-impl Admission for PeerLevels {
+impl HandshakeCheck for PeerLevels {
     fn handshake_request(&self) -> Bytes {
-        FEATURE_LEVEL.encode(&())
+        GET_FEATURE_LEVEL.encode(&())
     }
 
     fn check_reply(&self, node: u64, reply: &[u8]) -> Result<(), String> {
-        let level = BuildLevel::from_bytes(reply).map_err(|error| format!("node {node} reported {error}"))?;
-        if self.record(node, level) >= LEVEL_PREVIOUS {
+        let level = MaxSupportedLevel::from_bytes(reply).map_err(|error| format!("node {node} reported {error}"))?;
+        if self.record(node, level) >= PREVIOUS_RELEASE_LEVEL {
             Ok(())
         } else {
             Err(self.outdated_build_alarm(node).unwrap_or_default())
@@ -148,7 +148,8 @@ pub async fn poll_peers(
 ) {
     let own_id = raft.id();
     loop {
-        let mut leaderships: Vec<_> = partitions.iter().map(|partition| partition.raft_group().leadership()).collect();
+        let mut leaderships: Vec<_> =
+            partitions.iter().map(|partition| partition.raft_group().watch_leadership()).collect();
         leaderships.iter_mut().for_each(|leadership| leadership.mark_unchanged());
         let raft_members = raft.members();
         let members = if raft_members.is_empty() { &initial_members } else { &raft_members };
@@ -157,7 +158,7 @@ pub async fn poll_peers(
         levels.0.lock().retain(|id, _| other_members.contains(id));
         let requests = other_members.iter().map(|member| levels.refresh(&raft, *member));
         futures::future::join_all(requests).await;
-        let level_in_force = partitions.iter().map(Partition::local_feature_level).max().unwrap_or(0);
+        let level_in_force = partitions.iter().map(Partition::local_replica_feature_level).max().unwrap_or(0);
         if let Some(reason) = levels.reason_to_stop(&other_members, level_in_force) {
             return raft.report_fatal(reason);
         }
@@ -175,7 +176,7 @@ pub async fn poll_peers(
         let changes = leaderships.iter_mut().map(|leadership| Box::pin(leadership.changed()));
         tokio::select! {
         (Ok(()), ..) = futures::future::select_all(changes) => {}
-        () = sleep_until_aligned_tick(POLL_INTERVAL) => {}
+        () = sleep_until_process_wide_tick(POLL_INTERVAL) => {}
         }
     }
 }
@@ -186,13 +187,17 @@ mod tests {
 
     use super::*;
 
-    const OUTDATED: u32 = LEVEL_PREVIOUS - 1;
+    const OUTDATED: u32 = PREVIOUS_RELEASE_LEVEL - 1;
 
     /// Returns the levels of the nodes 2, 3 and so on. 0 stands for a node that has not reported.
     fn reported(all: &[u32]) -> PeerLevels {
         let levels = PeerLevels::default();
         for (node, level) in (2..).zip(all).filter(|(_, level)| **level > 0) {
-            assert_eq!(levels.check_reply(node, &level.to_be_bytes()).is_ok(), *level >= LEVEL_PREVIOUS, "{level}");
+            assert_eq!(
+                levels.check_reply(node, &level.to_be_bytes()).is_ok(),
+                *level >= PREVIOUS_RELEASE_LEVEL,
+                "{level}"
+            );
         }
         levels
     }
@@ -201,14 +206,16 @@ mod tests {
     /// write below the level of the previous release.
     #[test]
     fn a_member_that_has_not_reported_may_be_older() {
-        for (other, common) in [(0, LEVEL_PREVIOUS), (OUTDATED, LEVEL_PREVIOUS), (FEATURE_LEVEL, FEATURE_LEVEL)] {
+        for (other, common) in
+            [(0, PREVIOUS_RELEASE_LEVEL), (OUTDATED, PREVIOUS_RELEASE_LEVEL), (FEATURE_LEVEL, FEATURE_LEVEL)]
+        {
             assert_eq!(reported(&[other]).common_level([2].into_iter()), common, "{other}");
         }
     }
 
     #[test]
     fn an_outdated_node_blocks_no_call() {
-        assert!(reported(&[LEVEL_PREVIOUS]).has_build_below(FEATURE_LEVEL));
+        assert!(reported(&[PREVIOUS_RELEASE_LEVEL]).has_build_below(FEATURE_LEVEL));
         assert!(!reported(&[OUTDATED, FEATURE_LEVEL]).has_build_below(FEATURE_LEVEL));
     }
 
@@ -217,11 +224,11 @@ mod tests {
         for (others, in_force, stops) in [
             (&[OUTDATED, OUTDATED][..], OUTDATED, true),
             (&[OUTDATED, 0], OUTDATED, true),
-            (&[OUTDATED, LEVEL_PREVIOUS], OUTDATED, true),
+            (&[OUTDATED, PREVIOUS_RELEASE_LEVEL], OUTDATED, true),
             (&[OUTDATED], 0, true),
             (&[OUTDATED, FEATURE_LEVEL], OUTDATED, false),
-            (&[OUTDATED, OUTDATED], LEVEL_PREVIOUS, false),
-            (&[LEVEL_PREVIOUS, 0], OUTDATED, false),
+            (&[OUTDATED, OUTDATED], PREVIOUS_RELEASE_LEVEL, false),
+            (&[PREVIOUS_RELEASE_LEVEL, 0], OUTDATED, false),
         ] {
             let ids: Vec<u64> = (2..).take(others.len()).collect();
             let reason = reported(others).reason_to_stop(&ids, in_force);

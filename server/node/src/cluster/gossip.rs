@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::protocol::{Opcode, WireFormat};
 use crate::replica::machine::PartitionMachine;
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 /// A new leader starts to balance leaderships after 5 s. By then it must know which leaders an operator has pinned to a
 /// node.
@@ -67,8 +67,9 @@ impl<T: Gossip> GossipedValue<T> {
         Ok(())
     }
 
-    /// Saves the value, and sends it to the other nodes. [`Self::run`] repeats this, so a failure is not returned.
-    pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
+    /// Saves the value, and sends it to the other nodes. [`Self::keep_saving_and_broadcasting`] repeats this, so a
+    /// failure is not returned.
+    pub async fn save_and_broadcast(&self, raft: &raft::Node<PartitionMachine>) {
         let value = T::clone(&self.value.lock());
         let this = self.clone();
         let opcode = T::OPCODE;
@@ -83,11 +84,11 @@ impl<T: Gossip> GossipedValue<T> {
     }
 
     /// Keeps the file and the other nodes up to date until dropped. Calls `before_publish` before each publication.
-    pub async fn run(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
+    pub async fn keep_saving_and_broadcasting(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
         loop {
             before_publish();
-            self.publish(raft).await;
-            sleep_until_aligned_tick(GOSSIP_INTERVAL).await;
+            self.save_and_broadcast(raft).await;
+            sleep_until_process_wide_tick(GOSSIP_INTERVAL).await;
         }
     }
 }

@@ -12,33 +12,33 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::gossip::{Gossip, GossipedValue};
-use super::protocol::{self, BootstrapOptions, Opcode, ReplicaCount};
+use super::protocol::{self, BootstrapOptions, Opcode, ReplicationFactor};
 use crate::config::Config;
 use crate::replica::machine::PartitionMachine;
 
 /// The replica count and the zones, as far as this node knows them. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Layout {
-    replica_count: GossipedValue<ReplicaCount>,
+    replication_factor: GossipedValue<ReplicationFactor>,
     zones: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 impl Layout {
     /// Reads the count of a data directory.
     pub fn open(dir: &Path) -> Layout {
-        Layout { replica_count: GossipedValue::open(dir), zones: Arc::default() }
+        Layout { replication_factor: GossipedValue::open(dir), zones: Arc::default() }
     }
 
     /// Writes the count of a new cluster into a data directory that no node uses. Blocks.
     pub fn write_initial_replica_count(dir: &Path, replicas: u32) -> io::Result<()> {
-        let count = GossipedValue::<ReplicaCount>::open(dir);
-        *count.value.lock() = ReplicaCount { term: 0, sequence: 0, replicas };
+        let count = GossipedValue::<ReplicationFactor>::open(dir);
+        *count.value.lock() = ReplicationFactor { term: 0, sequence: 0, replicas };
         count.save()
     }
 
     /// Returns the number of replicas that each partition should have, or `None` if every node has every partition.
     pub fn replicas_per_partition(&self) -> Option<u32> {
-        self.versioned_replica_count().map(|count| count.replicas)
+        self.versioned_replication_factor().map(|count| count.replicas)
     }
 
     /// Returns the zone that a node has reported last. It is empty if the node has none.
@@ -48,54 +48,54 @@ impl Layout {
 
     /// Sets the count of a new cluster. It has no effect if the cluster has a count.
     pub async fn set_initial_replica_count(&self, raft: &raft::Node<PartitionMachine>, replicas: u32) {
-        if self.versioned_replica_count().is_none() {
-            self.merge_replica_count(ReplicaCount { term: 0, sequence: 0, replicas });
+        if self.versioned_replication_factor().is_none() {
+            self.merge_replica_count(ReplicationFactor { term: 0, sequence: 0, replicas });
         }
-        self.publish(raft).await;
+        self.save_and_broadcast_replica_count(raft).await;
     }
 
     /// Changes the count. This node must have led partition 0 in `term`.
     pub async fn change_replica_count(&self, raft: &raft::Node<PartitionMachine>, term: u64, replicas: u32) {
-        let old = self.versioned_replica_count().unwrap_or_default();
-        self.merge_replica_count(ReplicaCount {
+        let old = self.versioned_replication_factor().unwrap_or_default();
+        self.merge_replica_count(ReplicationFactor {
             term: term.max(old.term),
             sequence: old.sequence.saturating_add(1),
             replicas,
         });
-        self.publish(raft).await;
+        self.save_and_broadcast_replica_count(raft).await;
     }
 
     /// Saves the count, and sends it to the other nodes.
-    pub async fn publish(&self, raft: &raft::Node<PartitionMachine>) {
-        self.replica_count.publish(raft).await;
+    pub async fn save_and_broadcast_replica_count(&self, raft: &raft::Node<PartitionMachine>) {
+        self.replication_factor.save_and_broadcast(raft).await;
     }
 
     /// Keeps the file and the other nodes up to date until dropped.
-    pub(crate) async fn run(self, raft: raft::Node<PartitionMachine>) {
+    pub(crate) async fn keep_in_sync(self, raft: raft::Node<PartitionMachine>) {
         // The closure runs before each broadcast, and has nothing to do here.
-        self.replica_count.run(&raft, || ()).await;
+        self.replication_factor.keep_saving_and_broadcasting(&raft, || ()).await;
     }
 
-    pub(crate) fn versioned_replica_count(&self) -> Option<ReplicaCount> {
-        Some(*self.replica_count.value.lock()).filter(|count| count.replicas > 0)
+    pub(crate) fn versioned_replication_factor(&self) -> Option<ReplicationFactor> {
+        Some(*self.replication_factor.value.lock()).filter(|count| count.replicas > 0)
     }
 
     /// Takes a count if it is newer than this node's.
-    pub(crate) fn merge_replica_count(&self, received: ReplicaCount) {
-        let mut current = self.replica_count.value.lock();
+    pub(crate) fn merge_replica_count(&self, received: ReplicationFactor) {
+        let mut current = self.replication_factor.value.lock();
         if received.replicas > 0 {
             *current = received.max(*current);
         }
     }
 
     /// Takes the zone and the count from a node's health report.
-    pub(crate) fn record_report(&self, node: u64, zone: &str, count: Option<ReplicaCount>) {
+    pub(crate) fn record_health_report(&self, node: u64, zone: &str, count: Option<ReplicationFactor>) {
         self.zones.lock().insert(node, zone.to_owned());
         self.merge_replica_count(count.unwrap_or_default());
     }
 }
 
-impl Gossip for ReplicaCount {
+impl Gossip for ReplicationFactor {
     const FILE: &'static str = "REPLICAS";
     const OPCODE: Opcode<Self, ()> = protocol::REPLICA_COUNT;
 
@@ -107,7 +107,11 @@ impl Gossip for ReplicaCount {
         let parse = |text: &str| {
             let numbers: Vec<u64> = text.split_whitespace().map(|word| word.parse().ok()).collect::<Option<_>>()?;
             let [term, sequence, replicas] = numbers[..] else { return None };
-            Some(ReplicaCount { term, sequence, replicas: u32::try_from(replicas).ok().filter(|count| *count > 0)? })
+            Some(ReplicationFactor {
+                term,
+                sequence,
+                replicas: u32::try_from(replicas).ok().filter(|count| *count > 0)?,
+            })
         };
         std::str::from_utf8(content).ok().and_then(parse).ok_or_else(|| "expected three numbers".into())
     }
@@ -133,9 +137,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let layout = Layout::open(dir.path());
         for (term, sequence, replicas) in [(0, 0, 5), (4, 1, 3), (3, 7, 9), (5, 1, 0)] {
-            layout.merge_replica_count(ReplicaCount { term, sequence, replicas });
+            layout.merge_replica_count(ReplicationFactor { term, sequence, replicas });
         }
-        layout.replica_count.save().unwrap();
+        layout.replication_factor.save().unwrap();
         assert_eq!(std::fs::read_to_string(dir.path().join("REPLICAS")).unwrap(), "4 1 3\n");
         assert_eq!(Layout::open(dir.path()).replicas_per_partition(), Some(3));
         std::fs::write(dir.path().join("REPLICAS"), "4 1").unwrap();

@@ -35,40 +35,40 @@ use crate::error::Error;
 pub struct ClusterState {
     pub feature_levels: feature_levels::PeerLevels,
     pub(crate) clock_offsets: clocks::ClockOffsets,
-    pub reports: reports::NodeReports,
+    pub warning_reports: reports::NodeReports,
     pub drained_nodes: drained::DrainedNodes,
     pub leader_pins: pins::LeaderPins,
     pub layout: layout::Layout,
-    pub pauses: pauses::KnownPauses,
+    pub known_pauses: pauses::KnownPauses,
     pub quotas: quota::Quotas,
-    pub(crate) shares: shares::ShareCoordination,
-    pub(crate) reserved_topics: reserved_topics::ReservedTopics,
+    pub(crate) share_coordination: shares::ShareCoordination,
+    pub(crate) reserved_topics_cache: reserved_topics::ReservedTopics,
 }
 
 /// Returns the error for an operator's request that the state of the cluster does not allow.
 pub fn wrong_state_error(partition: u32, reason: String) -> Error {
-    Error::Domain { partition, refusal: domain::Refusal::with_reason("WRONG_STATE", reason, []) }
+    Error::BusinessRefused { partition, refusal: domain::Refusal::from_public_reason("WRONG_STATE", reason, []) }
 }
 
 /// Formats partition numbers for a message, as in "partitions 0, 2".
 pub fn format_partition_list(numbers: &[u32]) -> String {
-    labelled_list("partition", numbers)
+    format_noun_with_numbers("partition", numbers)
 }
 
 /// Formats numbers after a noun, as in "node 1" or "nodes 1, 2".
-pub(crate) fn labelled_list(noun: &str, numbers: &[impl ToString]) -> String {
+pub(crate) fn format_noun_with_numbers(noun: &str, numbers: &[impl ToString]) -> String {
     let list: Vec<String> = numbers.iter().map(ToString::to_string).collect();
     format!("{noun}{} {}", if list.len() == 1 { "" } else { "s" }, list.join(", "))
 }
 
 /// Returns the command that gives a member new replicas.
 pub fn replace_node_cli_command(member: &raft::Member) -> String {
-    let raft::Member { node, endpoint, peer_endpoint } = member;
+    let raft::Member { node, client_endpoint: endpoint, peer_endpoint } = member;
     format!("`bosingak cluster replace-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
 }
 
 /// Returns the command that adds a node.
 pub(crate) fn add_node_cli_command(member: &raft::Member) -> String {
-    let raft::Member { node, endpoint, peer_endpoint } = member;
+    let raft::Member { node, client_endpoint: endpoint, peer_endpoint } = member;
     format!("`bosingak cluster add-node {node} --endpoint {endpoint} --peer-endpoint {peer_endpoint}`")
 }

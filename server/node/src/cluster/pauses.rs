@@ -85,7 +85,7 @@ impl KnownPauses {
         }
     }
 
-    pub(crate) fn all(&self) -> Vec<SetPause> {
+    pub(crate) fn newest_pauses_and_resumes(&self) -> Vec<SetPause> {
         self.0.lock().newest.values().cloned().collect()
     }
 

@@ -36,7 +36,7 @@ impl LeaderPins {
     }
 
     /// Pins a partition, or unpins it with `None`. This node must have led it in `term`.
-    pub async fn set_and_publish(
+    pub async fn set_and_broadcast(
         &self,
         raft: &raft::Node<PartitionMachine>,
         partition: u32,
@@ -45,18 +45,18 @@ impl LeaderPins {
     ) {
         self.set(partition, term, node);
         self.update_balancer(raft);
-        self.table.publish(raft).await;
+        self.table.save_and_broadcast(raft).await;
     }
 
-    /// Takes the pins that another node sent. The next round of [`run`](Self::run) saves them.
+    /// Takes the pins that another node sent. The next round of [`keep_in_sync`](Self::keep_in_sync) saves them.
     pub fn merge_from_peer(&self, raft: &raft::Node<PartitionMachine>, received: PinTable) {
         self.merge(received);
         self.update_balancer(raft);
     }
 
     /// Keeps the balancer, the file and the other nodes up to date until dropped.
-    pub async fn run(self, raft: raft::Node<PartitionMachine>) {
-        self.table.run(&raft, || self.update_balancer(&raft)).await;
+    pub async fn keep_in_sync(self, raft: raft::Node<PartitionMachine>) {
+        self.table.keep_saving_and_broadcasting(&raft, || self.update_balancer(&raft)).await;
     }
 
     fn update_balancer(&self, raft: &raft::Node<PartitionMachine>) {

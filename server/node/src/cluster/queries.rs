@@ -20,7 +20,7 @@
 //! }
 //!
 //! // Once, when the handlers are created:
-//! node.queries().serve::<CountTopics>();
+//! node.queries().register::<CountTopics>();
 //! // For one partition, and for all of them:
 //! let count = node.query_partition(partition, &query, call).await?;
 //! let total: u64 = node.query_all_partitions(&query, call).await?.into_iter().sum();
@@ -137,18 +137,22 @@ pub struct QueryRouter {
 }
 
 impl QueryRouter {
-    pub(crate) fn new(raft: raft::Node<PartitionMachine>, fitness: Fitness, election_max: Duration) -> QueryRouter {
+    pub(crate) fn new(
+        raft: raft::Node<PartitionMachine>,
+        fitness: Fitness,
+        election_timeout_max: Duration,
+    ) -> QueryRouter {
         QueryRouter {
             raft,
             fitness,
-            retry_for: election_max * 2,
+            retry_for: election_timeout_max * 2,
             partition_handlers: Mutex::default(),
             node_handlers: Mutex::default(),
         }
     }
 
     /// Lets other nodes send queries of this type. Call it for each type before the node starts its tasks.
-    pub fn serve<Q: Query>(&self) {
+    pub fn register<Q: Query>(&self) {
         let handler = PartitionHandler {
             query_type: TypeId::of::<Q>(),
             run: run_encoded::<Q>,
@@ -180,7 +184,7 @@ impl QueryRouter {
             let local_replica = if Q::LEADER_ONLY || self.fitness.is_unfit_while_majority_serves() {
                 partition.replica_if_leader()
             } else {
-                partition.complete_replica()
+                partition.usable_replica()
             };
             let answer = match local_replica {
                 Some(replica) if Q::LEADER_ONLY => run_as_leader(query, &replica).await,
@@ -213,7 +217,7 @@ impl QueryRouter {
         async move {
             let number = partition.number();
             let no_quorum = |reason: String| Error::NoQuorum { partition: number, reason };
-            let mut leadership = partition.raft_group().leadership();
+            let mut leadership = partition.raft_group().watch_leadership();
             let leader = leadership.borrow_and_update().leader.as_ref().map(|leader| leader.node);
             let leader = leader.filter(|leader| *leader != self.raft.id());
             let leader = leader.ok_or_else(|| no_quorum("this node knows no leader of it".into()))?;
@@ -239,7 +243,7 @@ impl QueryRouter {
 
     /// Answers the queries of this type from `state`. The node owns this router, so a state that holds the node would
     /// be a reference cycle.
-    pub fn serve_node_query<Q: NodeQuery>(&self, state: Q::State) {
+    pub fn register_node_query<Q: NodeQuery>(&self, state: Q::State) {
         let state = Arc::new(state);
         let handler: NodeHandler = Arc::new(move |partition, query| run_on_node::<Q>(state.clone(), partition, query));
         self.node_handlers.lock().insert(Q::NAME, handler);
@@ -301,7 +305,7 @@ impl QueryRouter {
         let _running = handler.concurrency_permits.try_acquire().map_err(overloaded)?;
         let answer = (handler.run)(replica, query);
         match timeout_ms {
-            Some(ms) => crate::deadline::with_time_limit(Duration::from_millis(ms.into()), answer).await,
+            Some(ms) => crate::deadline::with_page_deadline(Duration::from_millis(ms.into()), answer).await,
             None => answer.await,
         }
     }

@@ -21,7 +21,7 @@ impl Fitness {
     /// serves the partition better.
     pub fn is_cut_off_from(&self, partition: &Partition) -> bool {
         let has_bad_connection = |leader| self.has_bad_connection_to(leader);
-        !self.is_fit() && (!partition.has_leader() || partition.leader().is_some_and(has_bad_connection))
+        !self.is_fit() && (!partition.has_confirmed_leader() || partition.leader().is_some_and(has_bad_connection))
     }
 
     /// Resolves when [`is_cut_off_from`](Self::is_cut_off_from) holds.
@@ -37,7 +37,7 @@ impl Fitness {
 
     /// Awaits a call or a stream that was forwarded to the partition's leader. Fails soon after the leader changes or
     /// this node is cut off from it, because a response may then never come.
-    pub async fn await_leader_response<T>(
+    pub async fn await_unless_leader_lost<T>(
         &self,
         partition: &Partition,
         response: impl Future<Output = Result<T, Error>>,
@@ -56,7 +56,7 @@ impl Fitness {
     }
 
     async fn wait_until_leader_lost(&self, partition: &Partition, leader: Option<u64>) -> &'static str {
-        let mut leadership = partition.raft_group().leadership();
+        let mut leadership = partition.raft_group().watch_leadership();
         let reason = tokio::select! {
             _ = leadership.wait_for(|current| current.leader.as_ref().map(|member| member.node) != leader) => "it no longer leads",
             () = self.wait_until_cut_off_from(partition) => "this node is cut off from it",

@@ -18,7 +18,7 @@ pub struct NodeReports(Arc<Mutex<ReportTable>>);
 #[derive(Default)]
 pub struct ReportTable {
     pub own: Option<WarningReport>,
-    pub others: BTreeMap<u64, PeerReport>,
+    pub by_peer: BTreeMap<u64, PeerReport>,
     /// The number of reports so far whose time zone data differed from this node's.
     pub tzdb_mismatch_count: u64,
     /// The alarm about each member whose client port has failed this node's latest probe.
@@ -49,7 +49,7 @@ impl HashMismatch {
     }
 
     /// Returns whether the hashes have differed for long enough to warn.
-    pub fn has_outlasted_grace(&self, now: Duration) -> bool {
+    pub fn is_old_enough_to_warn(&self, now: Duration) -> bool {
         self.0.is_some_and(|since| now.saturating_sub(since) >= KEY_MISMATCH_GRACE)
     }
 }
@@ -64,7 +64,7 @@ impl NodeReports {
     pub fn record(&self, node: u64, theirs: WarningReport, ours: &WarningReport, now: Duration) {
         let mut table = self.lock();
         table.tzdb_mismatch_count += u64::from(theirs.tzdb_version != ours.tzdb_version);
-        let peer = table.others.entry(node).or_default();
+        let peer = table.by_peer.entry(node).or_default();
         peer.api_keys_mismatch.record(theirs.api_keys_hash != ours.api_keys_hash, now);
         // A node without a gift key, the secret that encrypts the URLs and codes of gifts, encrypts nothing.
         let both_have_key = !theirs.gift_key_hash.is_empty() && !ours.gift_key_hash.is_empty();

@@ -51,8 +51,8 @@ impl ReservedTopics {
         let businesses = self.cached(namespace).or_else(|| {
             // A replica is usable if it has received all its data, and is still a member of its group.
             let read_local =
-                |partition: &Partition| businesses_with_records(&partition.complete_replica()?, namespace).ok();
-            if !partitions.iter().all(|partition| partition.complete_replica().is_some()) {
+                |partition: &Partition| businesses_with_records(&partition.usable_replica()?, namespace).ok();
+            if !partitions.iter().all(|partition| partition.usable_replica().is_some()) {
                 return None;
             }
             Some(self.store_in_cache(namespace, partitions.iter().filter_map(read_local).fold(0, BitOr::bitor)))
@@ -87,9 +87,10 @@ impl ReservedTopics {
         if let Some(businesses) = self.cached(namespace) {
             return businesses;
         }
-        let query = BusinessesQuery { namespace: namespace.to_owned() };
-        let available =
-            partitions.iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
+        let query = BusinessesWithRecordsQuery { namespace: namespace.to_owned() };
+        let available = partitions
+            .iter()
+            .filter(|partition| partition.has_confirmed_leader() || partition.usable_replica().is_some());
         let requests: Vec<_> =
             available.map(|partition| queries.query_partition(partition, &query, QUERY_TIMEOUT)).collect();
         let answers = futures::future::join_all(requests).await;
@@ -116,24 +117,25 @@ impl ReservedTopics {
 
 /// Returns the businesses that use a topic.
 fn businesses_using(topic: &str) -> BusinessBits {
-    let notification_topics = [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push].map(Channel::topic);
+    let notification_topics =
+        [Channel::Kakao, Channel::Sms, Channel::Email, Channel::Push].map(Channel::notification_topic);
     match topic {
         PAYMENT_CONFIRM_TOPIC | PAYMENT_QUERY_TOPIC | PAYMENT_REFUND_TOPIC | PARTIAL_REFUND_TOPIC => PRODUCTS | SALES,
         GIFT_SEND_TOPIC | GIFT_SEND_CHECK_TOPIC => PRODUCTS,
         _ if notification_topics.contains(&topic) => PRODUCTS,
-        _ if topic == Channel::Operator.topic() => PRODUCTS | SHOPS,
+        _ if topic == Channel::Operator.notification_topic() => PRODUCTS | SHOPS,
         _ => 0,
     }
 }
 
 /// Asks for the businesses of a namespace that have records in a partition.
 #[derive(prost::Message)]
-pub(crate) struct BusinessesQuery {
+pub(crate) struct BusinessesWithRecordsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
-impl Query for BusinessesQuery {
+impl Query for BusinessesWithRecordsQuery {
     const NAME: &'static str = "namespaces.businesses";
     type Response = BusinessBits;
 
@@ -144,7 +146,7 @@ impl Query for BusinessesQuery {
 
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
     // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
-    replica.point_read_local(|rows| {
+    replica.small_read_local(|rows| {
         let mut businesses = 0;
         for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {
             if has_row(rows, table, namespace)? {

@@ -17,7 +17,7 @@ pub(crate) struct ShareCoordination {
 
 impl ShareCoordination {
     /// Calls `action` on the coordinator of the current term. Returns `None` if this node does not lead partition 0.
-    pub fn with_coordinator<T>(
+    pub fn with_coordinator_if_leader<T>(
         &self,
         partitions: &[Partition],
         action: impl FnOnce(&mut Coordinator) -> T,
@@ -25,7 +25,8 @@ impl ShareCoordination {
         let mut coordinator = self.coordinator.lock();
         // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse the ids of
         // assignments.
-        let raft::Leadership { term, we_lead, .. } = partitions.first()?.raft_group().leadership().borrow().clone();
+        let raft::Leadership { term, we_lead, .. } =
+            partitions.first()?.raft_group().watch_leadership().borrow().clone();
         coordinator.take_if(|coordinator| coordinator.term() < term);
         we_lead.then(|| action(coordinator.get_or_insert_with(|| Coordinator::new(term, partitions.len() as u32))))
     }
@@ -43,7 +44,7 @@ impl ShareCoordination {
 /// Returns the settings with one partition's even share of the limits, which applies until the partition stores a share
 /// that can move. The shares add up to the total, except that each is at least 1: a concurrency limit below the number
 /// of partitions is exceeded.
-pub fn even_share(settings: &TopicSettings, partition: u32, partition_count: u32) -> TopicSettings {
+pub fn settings_with_even_share(settings: &TopicSettings, partition: u32, partition_count: u32) -> TopicSettings {
     let share = |total| divide_limit(total, partition.into(), partition_count.into());
     TopicSettings {
         rate_milli_per_second: share(u64::from(settings.rate_per_second_total) * 1_000),
@@ -58,6 +59,6 @@ fn divide_limit(total: u64, partition: u64, partition_count: u64) -> u64 {
 }
 
 /// Returns whether a topic has a concurrency limit or a rate limit.
-pub(crate) fn has_limit(topic: &Topic) -> bool {
+pub(crate) fn has_concurrency_or_rate_limit(topic: &Topic) -> bool {
     topic.settings.concurrency_total > 0 || topic.settings.rate_per_second_total > 0
 }

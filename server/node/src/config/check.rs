@@ -12,7 +12,7 @@ impl Config {
         let raft::Timing { heartbeat, election_min, election_max } = raft_timing(values)?;
         let cluster_name = values.text("cluster.name")?;
         if cluster_name.is_empty() || cluster_name.len() > 64 {
-            return Err(values.invalid_value("cluster.name", "1 to 64 characters".into()));
+            return Err(values.invalid_value_error("cluster.name", "1 to 64 characters".into()));
         }
         let node_id = values.integer("node.id")?;
         let members = initial_members(values, node_id)?;
@@ -22,7 +22,7 @@ impl Config {
         let storage = storage::StorageSizes::from_options(values, storage::MachineResources::measure())?;
         let canary_interval = values.duration("canary.interval")?;
         if !canary_interval.is_zero() && canary_interval < Duration::from_secs(1) {
-            return Err(values.invalid_value("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
+            return Err(values.invalid_value_error("canary.interval", "\"0ms\" for never, or from 1s to 10m".into()));
         }
         Ok(Config {
             node_id,
@@ -33,8 +33,8 @@ impl Config {
             initial_replica_count: Some(values.integer("cluster.replicas")? as u32).filter(|count| *count > 0),
             initial_members: members,
             joins_existing_cluster: values.is_true("cluster.join")?,
-            rebalance_bytes_per_second: values.size("rebalance.bandwidth")?,
-            peak_triggers_per_minute: values.integer("rebalance.peak_per_minute")?,
+            rebalance_bytes_per_second: values.size_in_bytes("rebalance.bandwidth")?,
+            peak_threshold_per_minute: values.integer("rebalance.peak_per_minute")?,
             listen_client: values.address("listen.client")?,
             listen_peers: values.address("listen.peers")?,
             listen_admin: values.address("listen.admin")?,
@@ -46,26 +46,26 @@ impl Config {
             heartbeat,
             election_min,
             election_max,
-            sync_delay: values.duration("raft.sync_delay")?,
+            simulated_sync_delay: values.duration("raft.sync_delay")?,
             cache_bytes: storage.cache_bytes,
             write_buffer_bytes: storage.write_buffer_bytes,
             storage_threads: storage.threads,
-            checkpoint_log_bytes: values.size("storage.checkpoint_log")?,
+            checkpoint_log_bytes: values.size_in_bytes("storage.checkpoint_log")?,
             checkpoint_age: values.duration("storage.checkpoint_age")?,
-            log_max_bytes: values.size("storage.log_max")?,
-            log_segment_bytes: values.size("storage.log_segment")?,
-            free_space_min_bytes: values.size("storage.free_space_min")?,
+            log_max_bytes: values.size_in_bytes("storage.log_max")?,
+            log_segment_bytes: values.size_in_bytes("storage.log_segment")?,
+            free_space_min_bytes: values.size_in_bytes("storage.free_space_min")?,
             erase_within: values.duration("storage.erase_within")?,
             proposer: ProposerConfig {
-                entry_bytes_max: values.size("proposer.entry_bytes_max")? as usize,
-                outstanding_max: values.integer("proposer.outstanding_max")? as usize,
-                queue_bytes_max: values.size("proposer.queue_bytes_max")? as usize,
+                entry_bytes_max: values.size_in_bytes("proposer.entry_bytes_max")? as usize,
+                entries_in_flight_max: values.integer("proposer.outstanding_max")? as usize,
+                queue_bytes_max: values.size_in_bytes("proposer.queue_bytes_max")? as usize,
             },
             call_timeout: values.duration("limits.call_timeout")?,
-            message_bytes_max: values.size("limits.message_bytes_max")? as usize,
+            message_bytes_max: values.size_in_bytes("limits.message_bytes_max")? as usize,
             connection_age_max: Some(connection_age_max).filter(|age| !age.is_zero()),
             port_limits: PortLimits::from_options(values)?,
-            api_keys_file: values.key_file_path("api.keys_file")?,
+            api_keys_file: values.credential_file_path("api.keys_file")?,
             allows_anonymous_access: values.is_true("api.anonymous")?,
             public_namespaces: values.parse_list(
                 "api.public_namespaces",
@@ -81,7 +81,7 @@ impl Config {
                 parse_origin,
             )?,
             console_enabled: values.is_true("console.enabled")?,
-            console_commerce: values.is_true("console.commerce")?,
+            console_shows_commerce: values.is_true("console.commerce")?,
             seller_name: seller_name(values)?,
             waiting_room: WaitingRoomConfig::from_options(values)?,
             wallet_enabled: values.is_true("wallet.enabled")?,
@@ -96,19 +96,21 @@ impl Config {
             // These three have no option. The first limits the open calls of the method Wait.
             wait_calls_max: 10_000,
             serves_trial_page: false,
-            loopback_hosts_only: false,
+            requires_loopback_host_header: false,
             dev_hosts: values.parse_list("api.dev_hosts", "host names such as \"bosingak.test\"", parse_host)?,
-            payload_key_directory: values.key_file_path("payload.key_directory")?,
-            gift_key_file: values.key_file_path("gift.key_file")?,
+            payload_key_directory: values.credential_file_path("payload.key_directory")?,
+            gift_key_file: values.credential_file_path("gift.key_file")?,
             gift_link_base: gift_link_base(values)?,
-            gift_kakao_directory: values.path("gift.kakao_directory")?,
+            kakao_address_book_file: values.path("gift.kakao_directory")?,
             gift_id_length_min: values.integer("gift.id_length_min")? as usize,
             time_zone_database: values.path("time_zone.database")?,
             gift_prepare_threshold: values.integer("gift.prepare_from")?,
-            gift_page_rate: u32::try_from(values.integer("gift.page_rate")?).ok().and_then(NonZeroU32::new),
-            event_heartbeat: values.duration("limits.event_heartbeat")?,
+            gift_page_requests_per_second: u32::try_from(values.integer("gift.page_rate")?)
+                .ok()
+                .and_then(NonZeroU32::new),
+            sse_heartbeat_interval: values.duration("limits.event_heartbeat")?,
             virtual_clock: values.text("clock.kind")? == "virtual",
-            clock_behind: values.duration("clock.behind")?,
+            simulated_clock_lag: values.duration("clock.behind")?,
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
             // A trigger counts as late from this time after its due time. If it is set, it is also the default target.
@@ -145,11 +147,11 @@ fn raft_timing(values: &OptionValues) -> Result<raft::Timing, Error> {
         let minimum = units::format_duration(minimum);
         let expected =
             format!("at least half of raft.election_max plus two and a half times raft.heartbeat, {minimum}");
-        return Err(values.invalid_value("raft.election_min", expected));
+        return Err(values.invalid_value_error("raft.election_min", expected));
     }
     if election_max <= election_min {
         let expected = format!("more than raft.election_min, {}", units::format_duration(election_min));
-        return Err(values.invalid_value("raft.election_max", expected));
+        return Err(values.invalid_value_error("raft.election_max", expected));
     }
     Ok(raft::Timing { heartbeat, election_min, election_max })
 }
@@ -159,18 +161,18 @@ fn initial_members(values: &OptionValues, node: u64) -> Result<Vec<raft::Member>
         values.parse_list("cluster.members", "\"ID=CLIENT_HOST:PORT/PEER_HOST:PORT\"", parse_member)?;
     let join = values.is_true("cluster.join")?;
     if join && !members.is_empty() {
-        return Err(values.invalid_value("cluster.join", "\"false\" when cluster.members is given".into()));
+        return Err(values.invalid_value_error("cluster.join", "\"false\" when cluster.members is given".into()));
     }
     if !members.is_empty() && !members.iter().any(|member| member.node == node) {
         return Err(
-            values.invalid_value("cluster.members", format!("a list that includes this node, node.id = {node}"))
+            values.invalid_value_error("cluster.members", format!("a list that includes this node, node.id = {node}"))
         );
     }
     let mut node_ids: Vec<u64> = members.iter().map(|member| member.node).collect();
     node_ids.sort_unstable();
     node_ids.dedup();
     if node_ids.len() != members.len() {
-        return Err(values.invalid_value("cluster.members", "each node id only once".into()));
+        return Err(values.invalid_value_error("cluster.members", "each node id only once".into()));
     }
     Ok(members)
 }
@@ -179,30 +181,32 @@ fn check_clock(values: &OptionValues, members: &[raft::Member]) -> Result<(), Er
     let virtual_clock = values.text("clock.kind")? == "virtual";
     let clock_behind = values.duration("clock.behind")?;
     if virtual_clock && !clock_behind.is_zero() {
-        return Err(values.invalid_value("clock.behind", "0ms when clock.kind is \"virtual\"".into()));
+        return Err(values.invalid_value_error("clock.behind", "0ms when clock.kind is \"virtual\"".into()));
     }
     if virtual_clock && members.len() > 1 {
         let expected =
             "\"real\" in a cluster of several processes; `bosingakd dev --clock virtual` has one clock for all";
-        return Err(values.invalid_value("clock.kind", expected.into()));
+        return Err(values.invalid_value_error("clock.kind", expected.into()));
     }
     Ok(())
 }
 
 fn check_log_sizes(values: &OptionValues) -> Result<(), Error> {
-    let checkpoint_log_bytes = values.size("storage.checkpoint_log")?;
-    let log_max_bytes = values.size("storage.log_max")?;
+    let checkpoint_log_bytes = values.size_in_bytes("storage.checkpoint_log")?;
+    let log_max_bytes = values.size_in_bytes("storage.log_max")?;
     if log_max_bytes < checkpoint_log_bytes {
         let minimum = units::format_size(checkpoint_log_bytes);
-        return Err(values.invalid_value("storage.log_max", format!("at least storage.checkpoint_log, {minimum}")));
+        return Err(
+            values.invalid_value_error("storage.log_max", format!("at least storage.checkpoint_log, {minimum}"))
+        );
     }
-    let log_segment_bytes = values.size("storage.log_segment")?;
-    let entry_bytes_max = values.size("proposer.entry_bytes_max")?;
+    let log_segment_bytes = values.size_in_bytes("storage.log_segment")?;
+    let entry_bytes_max = values.size_in_bytes("proposer.entry_bytes_max")?;
     // An entry must fit into a quarter of a segment, and it can exceed entry_bytes_max by one command.
     if log_segment_bytes < 8 * entry_bytes_max {
         let minimum = units::format_size(8 * entry_bytes_max);
         let expected = format!("at least eight times proposer.entry_bytes_max, {minimum}");
-        return Err(values.invalid_value("storage.log_segment", expected));
+        return Err(values.invalid_value_error("storage.log_segment", expected));
     }
     Ok(())
 }
@@ -210,7 +214,7 @@ fn check_log_sizes(values: &OptionValues) -> Result<(), Error> {
 fn zone(values: &OptionValues) -> Result<String, Error> {
     let zone = values.text("node.zone")?.trim().to_owned();
     if zone.len() > 64 || !zone.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-        return Err(values.invalid_value("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
+        return Err(values.invalid_value_error("node.zone", "up to 64 characters of [A-Za-z0-9._-]".into()));
     }
     Ok(zone)
 }
@@ -219,7 +223,7 @@ fn alerts_namespace(values: &OptionValues) -> Result<Option<String>, Error> {
     let name = values.text("alerts.namespace")?;
     if !name.is_empty() && (name == RESERVED_NAMESPACE || parse_namespace(&name).is_none()) {
         let expected = "1 to 64 characters of [a-z0-9-] other than bosingak, or an empty string";
-        return Err(values.invalid_value("alerts.namespace", expected.into()));
+        return Err(values.invalid_value_error("alerts.namespace", expected.into()));
     }
     Ok(Some(name).filter(|name| !name.is_empty()))
 }
@@ -228,21 +232,23 @@ fn gift_link_base(values: &OptionValues) -> Result<String, Error> {
     let base = values.text("gift.link_base")?;
     let is_http = base.starts_with("https://") || base.starts_with("http://");
     if !is_http || !base.ends_with('/') {
-        return Err(values.invalid_value("gift.link_base", "an http:// or https:// address that ends with /".into()));
+        return Err(
+            values.invalid_value_error("gift.link_base", "an http:// or https:// address that ends with /".into())
+        );
     }
     let has_gifts = !values.text("gift.key_file")?.is_empty();
     let is_default = base == OptionValues::defaults().text("gift.link_base")?;
     if has_gifts && is_default && !values.address("listen.client")?.ip().is_loopback() {
         let expected =
             "the public URL of /g/ on the client ports; the default would send recipients to their own phones";
-        return Err(values.invalid_value("gift.link_base", expected.into()));
+        return Err(values.invalid_value_error("gift.link_base", expected.into()));
     }
     Ok(base)
 }
 
 fn parse_namespace(text: &str) -> Option<String> {
     // The error is discarded, so it needs no field name.
-    Violations::collect(|v| v.check_namespace("", text.to_owned())).ok()
+    Violations::run_checks(|v| v.check_namespace_or_default("", text.to_owned())).ok()
 }
 
 /// Normalizes an origin to the form that browsers send: no trailing slash and no default port. People often copy it
@@ -273,7 +279,7 @@ fn parse_member(text: &str) -> Option<raft::Member> {
     let node = node.trim().parse::<u64>().ok().filter(|node| *node > 0 && *node <= i32::MAX as u64)?;
     Some(raft::Member {
         node,
-        endpoint: parse_endpoint(endpoint.trim())?,
+        client_endpoint: parse_endpoint(endpoint.trim())?,
         peer_endpoint: parse_endpoint(peer_endpoint.trim())?,
     })
 }
@@ -288,7 +294,7 @@ fn seller_name(values: &OptionValues) -> Result<String, Error> {
     let key = if values.text("seller.name")?.trim().is_empty() { "waiting_room.seller" } else { "seller.name" };
     let name = values.text(key)?.trim().to_owned();
     if name.chars().count() > SELLER_CHARS_MAX || name.contains(char::is_control) {
-        return Err(values.invalid_value(key, format!("one line of up to {SELLER_CHARS_MAX} characters")));
+        return Err(values.invalid_value_error(key, format!("one line of up to {SELLER_CHARS_MAX} characters")));
     }
     Ok(name)
 }

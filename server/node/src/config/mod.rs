@@ -26,7 +26,7 @@ pub use networks::Networks;
 pub use options::{OPTIONS, reference_toml};
 pub use ports::PortLimits;
 pub use source::{OptionValues, ValueOrigin};
-pub use storage::memory_limit;
+pub use storage::process_memory_limit_bytes;
 pub use tls::{CertificateFiles, TlsConfig};
 pub use waiting_room::WaitingRoomConfig;
 
@@ -44,7 +44,7 @@ pub enum Error {
     Unusable(String),
     /// The option does not exist.
     #[error("{origin}: there is no option {key}{hint}")]
-    Unknown {
+    UnknownOption {
         origin: ValueOrigin,
         key: String,
         /// A suggestion of a similar name, or empty.
@@ -52,7 +52,7 @@ pub enum Error {
     },
     /// The option does not accept the value.
     #[error("{origin}: {key} = {value}: expected {expected}")]
-    Value { origin: ValueOrigin, key: String, value: String, expected: String },
+    InvalidValue { origin: ValueOrigin, key: String, value: String, expected: String },
 }
 
 impl Error {
@@ -83,7 +83,7 @@ pub struct Config {
     /// `rebalance.bandwidth`.
     pub rebalance_bytes_per_second: u64,
     /// `rebalance.peak_per_minute`: the number of due triggers that counts as a peak, when replicas should not move.
-    pub peak_triggers_per_minute: u64,
+    pub peak_threshold_per_minute: u64,
     pub listen_client: SocketAddr,
     pub listen_peers: SocketAddr,
     /// The address that serves metrics and health checks.
@@ -105,7 +105,7 @@ pub struct Config {
     /// `raft.election_max`.
     pub election_max: Duration,
     /// `raft.sync_delay`.
-    pub sync_delay: Duration,
+    pub simulated_sync_delay: Duration,
     /// `storage.cache`.
     pub cache_bytes: u64,
     /// `storage.write_buffer`.
@@ -148,7 +148,7 @@ pub struct Config {
     pub allowed_origins: Vec<String>,
     pub console_enabled: bool,
     /// `console.commerce`.
-    pub console_commerce: bool,
+    pub console_shows_commerce: bool,
     /// `seller.name`; empty if it is unset.
     pub seller_name: String,
     /// `waiting_room.*`.
@@ -162,7 +162,7 @@ pub struct Config {
     /// Whether `/try` is served. It has no option: only `bosingakd dev` sets it.
     pub serves_trial_page: bool,
     /// Whether the `Host` header is checked against DNS rebinding. Only `bosingakd dev` sets it.
-    pub loopback_hosts_only: bool,
+    pub requires_loopback_host_header: bool,
     /// `api.dev_hosts`, in lower case and without ports.
     pub dev_hosts: Vec<String>,
     /// `payload.key_directory`; with `None`, this node cannot seal or open payloads.
@@ -171,20 +171,20 @@ pub struct Config {
     pub gift_key_file: Option<PathBuf>,
     pub gift_link_base: String,
     /// `gift.kakao_directory`: the file that maps Kakao messenger ids to addresses.
-    pub gift_kakao_directory: Option<PathBuf>,
+    pub kakao_address_book_file: Option<PathBuf>,
     pub gift_id_length_min: usize,
     pub time_zone_database: Option<PathBuf>,
     /// `gift.prepare_from`: the number of gifts due in one minute in a partition from which they are prepared; 0 is
     /// never.
     pub gift_prepare_threshold: u64,
     /// `gift.page_rate`, for each client; `None` is unlimited.
-    pub gift_page_rate: Option<NonZeroU32>,
+    pub gift_page_requests_per_second: Option<NonZeroU32>,
     /// `limits.event_heartbeat`.
-    pub event_heartbeat: Duration,
+    pub sse_heartbeat_interval: Duration,
     /// `clock.kind` is "virtual".
     pub virtual_clock: bool,
     /// `clock.behind`; zero on a virtual clock.
-    pub clock_behind: Duration,
+    pub simulated_clock_lag: Duration,
     /// `canary.interval`; `None` is never.
     pub canary_interval: Option<Duration>,
     pub alerts_namespace: Option<String>,
@@ -202,7 +202,7 @@ pub struct Config {
 #[derive(Clone, Copy, Debug)]
 pub struct ProposerConfig {
     pub entry_bytes_max: usize,
-    pub outstanding_max: usize,
+    pub entries_in_flight_max: usize,
     pub queue_bytes_max: usize,
 }
 

@@ -24,10 +24,10 @@ pub struct PortLimits {
 
 impl PortLimits {
     pub(super) fn from_options(values: &OptionValues) -> Result<PortLimits, Error> {
-        let budget_min = 2 * values.size("limits.message_bytes_max")?;
+        let budget_min = 2 * values.size_in_bytes("limits.message_bytes_max")?;
         // A batch is copied several times on its way to the store. Two of the largest at once can exhaust 1 GiB.
-        let has_little_memory = super::memory_limit().is_some_and(|bytes| bytes <= 1 << 30);
-        let mut budget = values.size("limits.body_budget")?;
+        let has_little_memory = super::process_memory_limit_bytes().is_some_and(|bytes| bytes <= 1 << 30);
+        let mut budget = values.size_in_bytes("limits.body_budget")?;
         if has_little_memory && values.is_default("limits.body_budget") {
             budget = budget / 4 * 3;
         }
@@ -35,11 +35,11 @@ impl PortLimits {
         // stays valid.
         if budget < budget_min && !values.is_default("limits.body_budget") {
             let expected = format!("at least twice limits.message_bytes_max, {}", units::format_size(budget_min));
-            return Err(values.invalid_value("limits.body_budget", expected));
+            return Err(values.invalid_value_error("limits.body_budget", expected));
         }
         let connections_max = values.integer("limits.connections_max")? as usize;
         if (1..16).contains(&connections_max) {
-            return Err(values.invalid_value("limits.connections_max", "0 for automatic, or at least 16".into()));
+            return Err(values.invalid_value_error("limits.connections_max", "0 for automatic, or at least 16".into()));
         }
         Ok(PortLimits {
             connections_max: Some(connections_max).filter(|limit| *limit > 0),
@@ -47,8 +47,8 @@ impl PortLimits {
             first_byte_timeout: values.duration("limits.first_byte_timeout")?,
             idle_timeout: values.duration("limits.idle_timeout")?,
             body_timeout: values.duration("limits.body_timeout")?,
-            anonymous_body_bytes_max: values.size("limits.anonymous_body_max")? as usize,
-            anonymous_budget_bytes: values.size("limits.anonymous_budget")? as usize,
+            anonymous_body_bytes_max: values.size_in_bytes("limits.anonymous_body_max")? as usize,
+            anonymous_budget_bytes: values.size_in_bytes("limits.anonymous_budget")? as usize,
             body_budget_bytes: budget.max(budget_min) as usize,
         })
     }
@@ -60,7 +60,7 @@ mod tests {
 
     fn limits(text: &str) -> Result<PortLimits, Error> {
         let mut values = OptionValues::defaults();
-        values.read_text("node.toml", &format!("[limits]\n{text}"))?;
+        values.read_toml_text("node.toml", &format!("[limits]\n{text}"))?;
         PortLimits::from_options(&values)
     }
 

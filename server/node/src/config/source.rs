@@ -50,11 +50,11 @@ impl OptionValues {
     pub fn read_file(&mut self, file: &str) -> Result<(), Error> {
         let text = input::file::read_text(file)
             .map_err(|error| Error::File { file: file.into(), reason: error.to_string() })?;
-        self.read_text(file, &text)
+        self.read_toml_text(file, &text)
     }
 
     /// Does the same as [`read_file`](Self::read_file) with the file's text.
-    pub fn read_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
+    pub fn read_toml_text(&mut self, file: &str, text: &str) -> Result<(), Error> {
         let table: toml::Table = input::file::parse_tolerating_unicode_spaces(text, str::parse)
             .map_err(|error: toml::de::Error| Error::File { file: file.into(), reason: error.to_string() })?;
         let origin = ValueOrigin::File(file.into());
@@ -67,7 +67,7 @@ impl OptionValues {
                 let Some(option) = options::find(&key) else {
                     return Err(unknown_option(&key, origin));
                 };
-                let wrong_type = || Error::Value {
+                let wrong_type = || Error::InvalidValue {
                     origin: origin.clone(),
                     key: key.clone(),
                     value: value.to_string(),
@@ -106,7 +106,7 @@ impl OptionValues {
     }
 
     /// Sets an option from a flag of the form `section.key=value`. Fails on an unknown key.
-    pub fn read_flag(&mut self, text: &str) -> Result<(), Error> {
+    pub fn set_from_flag(&mut self, text: &str) -> Result<(), Error> {
         let (key, value) = text.split_once('=').unwrap_or((text, ""));
         if options::find(key).is_none() {
             return Err(unknown_option(key, ValueOrigin::Flag));
@@ -122,9 +122,9 @@ impl OptionValues {
     }
 
     /// Returns the error for an option whose value is not what was `expected`.
-    pub fn invalid_value(&self, key: &str, expected: String) -> Error {
+    pub fn invalid_value_error(&self, key: &str, expected: String) -> Error {
         let (value, origin) = self.text_and_origin(key);
-        Error::Value { origin: origin.clone(), key: key.into(), value: format!("{value:?}"), expected }
+        Error::InvalidValue { origin: origin.clone(), key: key.into(), value: format!("{value:?}"), expected }
     }
 
     pub(super) fn integer(&self, key: &str) -> Result<u64, Error> {
@@ -142,7 +142,7 @@ impl OptionValues {
         })
     }
 
-    pub(super) fn size(&self, key: &str) -> Result<u64, Error> {
+    pub(super) fn size_in_bytes(&self, key: &str) -> Result<u64, Error> {
         self.parse_option(key, |text, kind| match kind {
             ValueKind::Size(min, max) => units::parse_size(text).filter(|value| (min..=max).contains(value)),
             _ => None,
@@ -170,7 +170,7 @@ impl OptionValues {
 
     /// Returns the path of a key or certificate file. A relative path is looked up in the working directory, then
     /// beside the file that sets it.
-    pub(super) fn key_file_path(&self, key: &str) -> Result<Option<PathBuf>, Error> {
+    pub(super) fn credential_file_path(&self, key: &str) -> Result<Option<PathBuf>, Error> {
         let Some(path) = self.path(key)? else { return Ok(None) };
         Ok(Some(self.path_beside_config(key).filter(|_| !path.exists()).unwrap_or(path)))
     }
@@ -208,15 +208,16 @@ impl OptionValues {
         expected: &str,
         parse: fn(&str) -> Option<T>,
     ) -> Result<C, Error> {
-        let item =
-            |text: &String| parse(text).ok_or_else(|| self.invalid_value(key, format!("{expected}, not {text:?}")));
+        let item = |text: &String| {
+            parse(text).ok_or_else(|| self.invalid_value_error(key, format!("{expected}, not {text:?}")))
+        };
         self.list(key)?.iter().map(item).collect()
     }
 
     fn parse_option<T>(&self, key: &str, parse: impl FnOnce(&str, ValueKind) -> Option<T>) -> Result<T, Error> {
         let kind = options::find(key).unwrap_or_else(|| panic!("no option {key}")).kind;
         parse(&self.text_and_origin(key).0, kind)
-            .ok_or_else(|| self.invalid_value(key, kind.describe_accepted_values()))
+            .ok_or_else(|| self.invalid_value_error(key, kind.describe_accepted_values()))
     }
 
     /// Returns whether no source has set the option.
@@ -236,5 +237,5 @@ fn unknown_option(key: &str, origin: ValueOrigin) -> Error {
         .min()
         .filter(|(distance, _)| *distance <= 3);
     let hint = nearest.map(|(_, nearest)| format!("; did you mean {nearest}?")).unwrap_or_default();
-    Error::Unknown { origin, key: key.into(), hint }
+    Error::UnknownOption { origin, key: key.into(), hint }
 }

@@ -21,7 +21,7 @@ impl MachineResources {
     /// Measures this machine. If its memory is unknown, it counts as a small one.
     pub fn measure() -> MachineResources {
         let cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-        MachineResources { memory_bytes: memory_limit().unwrap_or(0), cores }
+        MachineResources { memory_bytes: process_memory_limit_bytes().unwrap_or(0), cores }
     }
 }
 
@@ -35,9 +35,9 @@ pub(super) struct StorageSizes {
 
 impl StorageSizes {
     pub fn from_options(values: &OptionValues, machine: MachineResources) -> Result<StorageSizes, Error> {
-        let configured_size = |key| match values.size(key)? {
+        let configured_size = |key| match values.size_in_bytes(key)? {
             0 => Ok(None),
-            1..MIB => Err(values.invalid_value(key, "at least 1MiB, or 0B to follow the machine".into())),
+            1..MIB => Err(values.invalid_value_error(key, "at least 1MiB, or 0B to follow the machine".into())),
             bytes => Ok(Some(bytes)),
         };
         let cache = configured_size("storage.cache")?;
@@ -48,7 +48,7 @@ impl StorageSizes {
             write_buffer.unwrap_or(memory_divided_by(32).min(WRITE_BUFFER_DEFAULT_MAX).min(cache_bytes));
         if write_buffer_bytes > cache_bytes {
             let expected = format!("at most storage.cache, {}", units::format_size(cache_bytes));
-            return Err(values.invalid_value("storage.write_buffer", expected));
+            return Err(values.invalid_value_error("storage.write_buffer", expected));
         }
         let threads = match values.integer("storage.threads")? {
             0 => (machine.cores / 2).clamp(2, 32),
@@ -60,7 +60,7 @@ impl StorageSizes {
 
 /// Returns the memory that this process may use: the machine's, or the lowest limit of its control groups or its data
 /// size.
-pub fn memory_limit() -> Option<u64> {
+pub fn process_memory_limit_bytes() -> Option<u64> {
     read_memory_limit(Path::new("/"))
 }
 
@@ -94,7 +94,7 @@ mod tests {
 
     fn sized(gibibytes: u64, cores: u64, flags: &[&str]) -> Result<(u64, u64, u32), String> {
         let mut values = OptionValues::defaults();
-        flags.iter().for_each(|flag| values.read_flag(flag).expect("an option"));
+        flags.iter().for_each(|flag| values.set_from_flag(flag).expect("an option"));
         let storage = StorageSizes::from_options(&values, MachineResources { memory_bytes: gibibytes << 30, cores });
         storage.map(|it| (it.cache_bytes / MIB, it.write_buffer_bytes / MIB, it.threads)).map_err(|it| it.to_string())
     }

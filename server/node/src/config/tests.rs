@@ -2,7 +2,7 @@ use super::*;
 
 fn config(file: &str) -> Result<Config, Error> {
     let mut values = OptionValues::defaults();
-    values.read_text("wheel.toml", file)?;
+    values.read_toml_text("wheel.toml", file)?;
     Config::from_options(&values)
 }
 
@@ -16,7 +16,7 @@ fn assert_rejected(file: &str, parts: &[&str]) {
 fn the_defaults_are_valid_and_match_the_reference() {
     let values = {
         let mut values = OptionValues::defaults();
-        values.read_text("reference", &reference_toml()).expect("the reference is a configuration");
+        values.read_toml_text("reference", &reference_toml()).expect("the reference is a configuration");
         values
     };
     let config = Config::from_options(&values).expect("allowed");
@@ -40,7 +40,7 @@ fn a_file_is_read_as_it_was_saved() {
 #[test]
 fn flag_beats_environment_beats_file_beats_default() {
     let mut values = OptionValues::defaults();
-    values.read_text("wheel.toml", "[node]\nid = 2\n[raft]\nheartbeat = \"70ms\"\n").expect("file");
+    values.read_toml_text("wheel.toml", "[node]\nid = 2\n[raft]\nheartbeat = \"70ms\"\n").expect("file");
     values
         .read_environment([
             ("BOSINGAK__RAFT__HEARTBEAT".into(), "80ms".into()),
@@ -89,10 +89,10 @@ fn errors_name_file_key_value_and_expectation() {
     for text in ["*", "*.test", ".test", "two names", "/"] {
         assert!(hosts(text).expect_err(text).to_string().contains("api.dev_hosts"));
     }
-    assert_eq!(config("[gift]\npage_rate = 0\n").expect("allowed").gift_page_rate, None);
+    assert_eq!(config("[gift]\npage_rate = 0\n").expect("allowed").gift_page_requests_per_second, None);
     assert_eq!(config("[canary]\ninterval = \"0ms\"\n").expect("allowed").canary_interval, None);
     assert_rejected("[clock]\nkind = \"virtual\"\nbehind = \"1h\"\n", &["clock.behind", "0ms when clock.kind is"]);
-    assert_eq!(config("[clock]\nbehind = \"1h\"\n").expect("allowed").clock_behind, Duration::from_secs(3_600));
+    assert_eq!(config("[clock]\nbehind = \"1h\"\n").expect("allowed").simulated_clock_lag, Duration::from_secs(3_600));
     assert_rejected("[node]\nzone = \"rack 1\"\n", &["node.zone", "[A-Za-z0-9._-]"]);
     assert_rejected("[node]\nid = 0\n", &["from 1 to 2147483647"]);
     assert_rejected("[node\n", &["wheel.toml"]);

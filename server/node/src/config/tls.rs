@@ -32,19 +32,21 @@ impl TlsConfig {
     pub(super) fn from_options(values: &OptionValues) -> Result<Option<TlsConfig>, Error> {
         let mode = values.text("tls.mode")?;
         let requires_client_certificates = values.text("tls.client_certificates")? == "required";
-        let requires_api_key = values.key_file_path("api.keys_file")?.is_some() && !values.is_true("api.anonymous")?;
+        let requires_api_key =
+            values.credential_file_path("api.keys_file")?.is_some() && !values.is_true("api.anonymous")?;
         if requires_client_certificates && !(mode == "on" && requires_api_key) {
             let expected = "\"off\", unless tls.mode is \"on\" and every caller needs a key of api.keys_file";
-            return Err(values.invalid_value("tls.client_certificates", expected.into()));
+            return Err(values.invalid_value_error("tls.client_certificates", expected.into()));
         }
         if mode == "off" {
             return Ok(None);
         }
-        let ca = values.key_file_path("tls.ca_file")?;
+        let ca = values.credential_file_path("tls.ca_file")?;
         let node = certificate_files(values, "tls.certificate_file", "tls.private_key_file")?;
         let public = certificate_files(values, "tls.public_certificate_file", "tls.public_private_key_file")?;
-        let missing =
-            |key| Err(values.invalid_value(key, "a PEM file, which TLS needs; `bosingak setup` writes it".into()));
+        let missing = |key| {
+            Err(values.invalid_value_error(key, "a PEM file, which TLS needs; `bosingak setup` writes it".into()))
+        };
         match (ca, node) {
             (Some(ca), Some(node)) => Ok(Some(TlsConfig {
                 allows_plaintext: mode != "on",
@@ -65,14 +67,16 @@ fn certificate_files(
     certificate_option: &str,
     private_key_option: &str,
 ) -> Result<Option<CertificateFiles>, Error> {
-    match (values.key_file_path(certificate_option)?, values.key_file_path(private_key_option)?) {
+    match (values.credential_file_path(certificate_option)?, values.credential_file_path(private_key_option)?) {
         (Some(certificate), Some(private_key)) => Ok(Some(CertificateFiles { certificate, private_key })),
         (None, None) => Ok(None),
         (Some(_), None) => {
-            Err(values.invalid_value(private_key_option, format!("a PEM file, because {certificate_option} is set")))
+            Err(values
+                .invalid_value_error(private_key_option, format!("a PEM file, because {certificate_option} is set")))
         }
         (None, Some(_)) => {
-            Err(values.invalid_value(certificate_option, format!("a PEM file, because {private_key_option} is set")))
+            Err(values
+                .invalid_value_error(certificate_option, format!("a PEM file, because {private_key_option} is set")))
         }
     }
 }

@@ -21,14 +21,15 @@ impl WaitingRoomConfig {
         {
             let expected =
                 format!("URLs without a query, such as \"https://tickets.example.com/buy\", not {invalid_url:?}");
-            return Err(values.invalid_value("waiting_room.return_urls", expected));
+            return Err(values.invalid_value_error("waiting_room.return_urls", expected));
         }
         let mut color = [0; 3];
         let text = values.text("waiting_room.color")?;
         if text.trim().strip_prefix('#').is_none_or(|digits| hex::decode_to_slice(digits, &mut color).is_err()) {
-            return Err(
-                values.invalid_value("waiting_room.color", "# and six hexadecimal digits, such as \"#0b6b4f\"".into())
-            );
+            return Err(values.invalid_value_error(
+                "waiting_room.color",
+                "# and six hexadecimal digits, such as \"#0b6b4f\"".into(),
+            ));
         }
         Ok(WaitingRoomConfig { return_urls, color })
     }
@@ -70,7 +71,7 @@ mod tests {
 
     fn config(setting: &str) -> Result<WaitingRoomConfig, Error> {
         let mut values = OptionValues::defaults();
-        values.read_flag(&format!("waiting_room.{setting}"))?;
+        values.set_from_flag(&format!("waiting_room.{setting}"))?;
         WaitingRoomConfig::from_options(&values)
     }
 

@@ -52,7 +52,7 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     let has_partial_placement =
         node.cluster().layout.replicas_per_partition().is_some() && groups[0].health != raft::Health::NoReplica;
     alarms.extend(groups.iter().filter_map(|status| no_leader_alarm(status, &unreachable, has_partial_placement)));
-    alarms.extend(super::topic_limits::stalled_topics_alarm(node, &groups));
+    alarms.extend(super::topic_limits::stalled_by_limits_alarm(node, &groups));
     if !has_partial_placement {
         alarms.extend(missing_replicas_alarm(&groups));
     }
@@ -144,7 +144,7 @@ fn catching_up_alarm(node: u64, groups: &[raft::GroupStatus]) -> Option<String> 
     let (partitions, entries): (Vec<u32>, Vec<u64>) = groups
         .iter()
         .filter(|group| group.has_live_leader)
-        .filter_map(|group| Some((group.partition, group.entries_behind?)))
+        .filter_map(|group| Some((group.partition, group.entries_behind_if_catching_up?)))
         .unzip();
     let state = match entries.iter().sum::<u64>() {
         0 => "does not know the commit index yet".to_owned(),
@@ -302,12 +302,12 @@ mod tests {
             last_index: 0,
             committed_index: 0,
             applied_index: 0,
-            entries_behind: None,
+            entries_behind_if_catching_up: None,
             checkpoint_index: 0,
             checkpoint_age: None,
             purged_index: 0,
             replicas: (1..=4).map(replica).collect(),
-            rebuilds: 0,
+            replica_restart_count: 0,
         }
     }
 
@@ -342,7 +342,7 @@ mod tests {
     #[test]
     fn a_member_that_cannot_vote_is_an_alarm_with_a_remedy() {
         let groups = [0, 1].map(|partition| group(partition, raft::Health::Running, true));
-        let member = |node| raft::Member { node, endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
+        let member = |node| raft::Member { node, client_endpoint: "a:1".into(), peer_endpoint: "a:2".into() };
         let replicas = [false, true].map(|vacant| ReplicaReport { has_no_replica: vacant, ..ReplicaReport::default() });
         let report = HealthReport { replicas: replicas.into(), ..HealthReport::default() };
         assert_eq!(cannot_vote_alarm(&groups, &member(3), None, false), None);

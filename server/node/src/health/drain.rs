@@ -52,12 +52,16 @@ pub async fn check_safe_to_remove(node: &Node, id: u64, wait_max: Duration) -> R
     let mut voters =
         voter_sets_containing(node, id, &report::survey_all_nodes(node, report::LONG_SURVEY_TIMEOUT).await);
     voters.iter_mut().for_each(|(_, voters)| voters.retain(|voter| *voter != id));
-    check_future_voters(node, &voters, wait_max).await
+    require_future_majority_caught_up(node, &voters, wait_max).await
 }
 
 /// Fails if the majority of these future voters depends on a replica that is behind. The change itself waits for new
 /// replicas, and rejects a majority that does not respond.
-pub async fn check_future_voters(node: &Node, voters: &VotersByPartition, wait_max: Duration) -> Result<(), String> {
+pub async fn require_future_majority_caught_up(
+    node: &Node,
+    voters: &VotersByPartition,
+    wait_max: Duration,
+) -> Result<(), String> {
     let deadline = Instant::now() + wait_max;
     loop {
         let survey = report::survey_all_nodes(node, report::LONG_SURVEY_TIMEOUT).await;
@@ -76,7 +80,7 @@ async fn objection_after_catch_up(
     objection: impl Fn(&ReplicaProgress) -> Option<String>,
 ) -> Option<String> {
     let ids: Vec<u64> = survey.values().flatten().map(|report| report.node).collect();
-    objection(&ReplicaProgress::measure(node, &ids, |progress| objection(progress).is_none()).await)
+    objection(&ReplicaProgress::measure_until(node, &ids, |progress| objection(progress).is_none()).await)
 }
 
 /// Returns the voters of the partitions in which the node `id` votes.

@@ -33,7 +33,7 @@ impl NodeIdentity {
 
 /// Returns the alarms for the reachable members to which this node cannot forward calls.
 pub(super) fn alarms(node: &Node, unreachable: &[u64]) -> Vec<String> {
-    let mut failures = node.cluster().reports.lock().forwarding_alarms.clone();
+    let mut failures = node.cluster().warning_reports.lock().forwarding_alarms.clone();
     failures.retain(|id, _| !unreachable.contains(id) && node.fitness().monitor().has_silent_client_port(*id));
     failures.into_values().collect()
 }
@@ -44,11 +44,11 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
     match probe(&node, &member, timeout).await {
         Ok(()) => {
             node.fitness().monitor().record_answer(member.node, Port::Client, round, sent_at.elapsed());
-            node.cluster().reports.lock().forwarding_alarms.remove(&member.node)
+            node.cluster().warning_reports.lock().forwarding_alarms.remove(&member.node)
         }
         Err(failure) => node
             .cluster()
-            .reports
+            .warning_reports
             .lock()
             .forwarding_alarms
             .insert(member.node, alarm(node.raft().id(), &member, &failure)),
@@ -75,14 +75,14 @@ async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<
 
 async fn identify(node: &Node, member: &raft::Member) -> Result<NodeIdentity, Status> {
     // A member's `endpoint` is the address of its client port.
-    let channel = node.forwarder().channel(&member.endpoint)?;
+    let channel = node.forwarder().channel(&member.client_endpoint)?;
     let answer = forward::send_once(channel, IDENTIFY_PATH, forward::mark_as_forwarded(Bytes::new())).await?;
     prost::Message::decode(answer)
         .map_err(|error| Error::Internal(format!("cannot decode its response: {error}")).into())
 }
 
 fn alarm(own_id: u64, member: &raft::Member, failure: &Status) -> String {
-    let raft::Member { node, endpoint, .. } = member;
+    let raft::Member { node, client_endpoint: endpoint, .. } = member;
     // The outer errors of a failed connection only say "transport error".
     let causes = std::iter::successors(std::error::Error::source(failure), |error| error.source());
     let reason = causes.last().map_or_else(|| failure.message().to_owned(), ToString::to_string);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cluster::labelled_list;
+use crate::cluster::format_noun_with_numbers;
 use crate::config::Config;
 use crate::node::Node;
 
@@ -19,10 +19,11 @@ pub(super) fn from_config(config: &Config) -> Vec<u64> {
 }
 
 /// Returns the warning about the members whose `cluster.members` lacks another member, if there are any.
-pub fn outdated_list_warning(node: &Node) -> Option<String> {
+pub fn outdated_member_config_warning(node: &Node) -> Option<String> {
     let mut initial_members_by_node = BTreeMap::from([(node.raft().id(), from_config(node.config()))]);
-    initial_members_by_node
-        .extend(node.cluster().reports.lock().others.iter().map(|(id, other)| (*id, other.initial_members.clone())));
+    initial_members_by_node.extend(
+        node.cluster().warning_reports.lock().by_peer.iter().map(|(id, other)| (*id, other.initial_members.clone())),
+    );
     let members: Vec<u64> = node.raft().members().iter().map(|member| member.node).collect();
     describe(&members, &initial_members_by_node)
 }
@@ -36,7 +37,7 @@ fn describe(members: &[u64], initial_members_by_node: &BTreeMap<u64, Vec<u64>>) 
             "{}: the cluster has grown beyond cluster.members, so an empty disk could start a second cluster. In \
              the section [cluster] of the configuration, write `join = \"true\"` instead of the line `members`. No \
              restart is needed, but this warning lasts until the next one",
-            labelled_list("node", &ids)
+            format_noun_with_numbers("node", &ids)
         )
     })
 }

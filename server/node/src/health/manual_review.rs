@@ -10,7 +10,7 @@ use super::report::Survey;
 use crate::metrics::gauges::MetricsPage;
 use crate::node::Node;
 use crate::partition::Replica;
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 /// The most records of a list that are counted in one partition.
@@ -46,11 +46,11 @@ fn alarm(list: ReviewList, namespace: &str, count: u64) -> String {
 /// Keeps the counts for this node's health report current, because a report must not wait for the disk.
 pub(crate) async fn keep_counts_current(node: Node) {
     loop {
-        sleep_until_aligned_tick(COUNT_EVERY).await;
+        sleep_until_process_wide_tick(COUNT_EVERY).await;
         let led_replicas = node.led_replicas();
         let gifts = count_by_namespace(ReviewList::Gifts, &led_replicas);
         let orders = count_by_namespace(ReviewList::Orders, &led_replicas);
-        let mut reports = node.cluster().reports.lock();
+        let mut reports = node.cluster().warning_reports.lock();
         reports.gifts_in_review = gifts.into_iter().take(NAMESPACES_MAX).collect();
         reports.orders_in_review = orders.into_iter().take(NAMESPACES_MAX).collect();
     }

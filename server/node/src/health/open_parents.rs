@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::node::Node;
@@ -18,8 +18,8 @@ const LISTED_AFTER: Delay = Delay::from_secs(3_600);
 pub const LISTED_MAX: usize = 50;
 
 /// Returns the ids of a namespace's oldest parents that have been open for an hour, oldest first.
-pub async fn find_long_open(node: &Node, namespace: &str, call: Call) -> Result<Vec<String>, Error> {
-    let query = OpenParentsQuery { namespace: namespace.to_owned() };
+pub async fn find_long_unclosed(node: &Node, namespace: &str, call: CallContext) -> Result<Vec<String>, Error> {
+    let query = ParentsAcceptingChildrenQuery { namespace: namespace.to_owned() };
     let now = node.current_time();
     let mut parents = Vec::new();
     for response in node.query_all_partitions(&query, call).await? {
@@ -32,25 +32,25 @@ pub async fn find_long_open(node: &Node, namespace: &str, call: Call) -> Result<
 
 /// Asks for the oldest open parents of a namespace in a partition.
 #[derive(prost::Message)]
-pub struct OpenParentsQuery {
+pub struct ParentsAcceptingChildrenQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
 
 #[derive(prost::Message)]
-pub struct OpenParents {
+pub struct ParentsAcceptingChildren {
     /// The creation time of each parent.
     #[prost(btree_map = "string, uint64", tag = "1")]
     created_ms_by_id: BTreeMap<String, u64>,
 }
 
-impl Query for OpenParentsQuery {
+impl Query for ParentsAcceptingChildrenQuery {
     const NAME: &'static str = "links.open_parents";
-    type Response = OpenParents;
+    type Response = ParentsAcceptingChildren;
 
-    async fn run(&self, replica: &Replica) -> Result<OpenParents, Error> {
+    async fn run(&self, replica: &Replica) -> Result<ParentsAcceptingChildren, Error> {
         let parents = replica.read_local(|rows| read::oldest_unclosed_parents(rows, &self.namespace, LISTED_MAX))?;
-        Ok(OpenParents {
+        Ok(ParentsAcceptingChildren {
             created_ms_by_id: parents.into_iter().map(|(id, created)| (id, created.as_millis())).collect(),
         })
     }

@@ -26,7 +26,7 @@ pub(super) struct ReplicaProgress {
 
 impl ReplicaProgress {
     /// Asks the nodes until `is_enough` holds, or for as long as a replica that keeps up may need.
-    pub async fn measure(
+    pub async fn measure_until(
         node: &Node,
         node_ids: &[u64],
         is_enough: impl Fn(&ReplicaProgress) -> bool,
@@ -80,7 +80,7 @@ async fn fetch_applied_indexes(node: &Node, node_ids: &[u64]) -> BTreeMap<u64, V
         let indexes = if *id == node.raft().id() {
             node.applied_indexes()
         } else {
-            protocol::APPLIED_INDEXES.ask(node.raft(), *id, &(), SHORT_SURVEY_TIMEOUT).await.ok()?.0
+            protocol::GET_APPLIED_INDEXES.ask(node.raft(), *id, &(), SHORT_SURVEY_TIMEOUT).await.ok()?.0
         };
         Some((*id, indexes))
     });

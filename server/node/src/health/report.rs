@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use raft::fitness::{Candidacy, UnfitCause};
+use raft::fitness::{UnfitCause, WillingnessToLead};
 
 use super::alarms;
 use crate::cluster::protocol;
@@ -34,7 +34,7 @@ impl HealthReport {
     /// Returns the report of this node. Does not block.
     pub fn collect(node: &Node) -> HealthReport {
         let own_id = node.raft().id();
-        let groups = node.raft().status();
+        let groups = node.raft().group_statuses();
         let unreachable = node.unreachable_members();
         let replicas = groups.iter().zip(node.partitions()).map(|(group, partition)| ReplicaReport {
             has_no_replica: group.health == raft::Health::NoReplica,
@@ -46,13 +46,13 @@ impl HealthReport {
             term: group.leadership.term,
             voters: voters(group),
             learners: learners(group),
-            entries_behind: group.entries_behind,
+            entries_behind: group.entries_behind_if_catching_up,
         });
         let drained = node.cluster().drained_nodes.contains(own_id);
         let mut alarms = alarms::local_alarms(node, &groups, &unreachable);
         alarms.truncate(ALARMS_MAX);
-        let gifts_in_review = node.cluster().reports.lock().gifts_in_review.clone();
-        let orders_in_review = node.cluster().reports.lock().orders_in_review.clone();
+        let gifts_in_review = node.cluster().warning_reports.lock().gifts_in_review.clone();
+        let orders_in_review = node.cluster().warning_reports.lock().orders_in_review.clone();
         HealthReport {
             alarms,
             gifts_in_review,
@@ -64,9 +64,9 @@ impl HealthReport {
             gift_key_alarms: super::warnings::gift_key_alarms(node),
             node: own_id,
             zone: node.config().zone.clone(),
-            replica_count: node.cluster().layout.versioned_replica_count(),
+            replication_factor: node.cluster().layout.versioned_replication_factor(),
             snapshot_copies: outgoing_snapshot_copies(node),
-            spare_disk_bytes: Some(node.disk().spare_bytes()),
+            spare_disk_bytes: Some(node.disk().free_bytes_above_minimum()),
             replica_bytes: node
                 .raft()
                 .groups()
@@ -93,14 +93,14 @@ impl HealthReport {
 
 /// Returns why this node hands leadership to others, or an empty text if it does not.
 fn reason_not_to_lead(node: &Node) -> String {
-    let candidacy = node.fitness().monitor().candidacy();
+    let candidacy = node.fitness().monitor().willingness_to_lead();
     match node.fitness().own_unfit_cause() {
         _ if node.cluster().drained_nodes.contains(node.raft().id()) => "it is drained".into(),
         _ if node.disk().check_free_space().is_err() => "its disk is nearly full".into(),
         // The alarm about the clock is raised a few measurements before the node counts as unfit.
         _ if node.compare_clocks().nodes_with_wrong_clock.contains(&node.raft().id()) => UnfitCause::Clock.to_string(),
         Some(cause) => cause.to_string(),
-        None if candidacy != Candidacy::Willing => "it has had a fault in the last seconds".into(),
+        None if candidacy != WillingnessToLead::Willing => "it has had a fault in the last seconds".into(),
         None => String::new(),
     }
 }
@@ -135,7 +135,7 @@ pub fn learners(group: &raft::GroupStatus) -> Vec<u64> {
 /// Returns the status of every group. If nodes have only some partitions, the members of each group are taken from the
 /// report that knows them best.
 pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
-    let mut groups = node.raft().status();
+    let mut groups = node.raft().group_statuses();
     if node.cluster().layout.replicas_per_partition().is_none() {
         return groups;
     }
@@ -182,14 +182,14 @@ pub async fn survey_all_nodes(node: &Node, timeout: Duration) -> Survey {
     survey.insert(own_id, Ok(HealthReport::collect(node)));
     for (member, report) in &survey {
         if let Ok(report) = report {
-            node.cluster().layout.record_report(*member, &report.zone, report.replica_count);
+            node.cluster().layout.record_health_report(*member, &report.zone, report.replication_factor);
         }
     }
     survey
 }
 
 async fn fetch_report(node: &Node, member: &raft::Member, timeout: Duration) -> Result<HealthReport, MissingReport> {
-    match protocol::HEALTH.ask(node.raft(), member.node, &(), timeout).await {
+    match protocol::GET_HEALTH.ask(node.raft(), member.node, &(), timeout).await {
         // Another node has taken over the member's address.
         Ok(report) if report.node != member.node => Err(MissingReport::Unreachable),
         Ok(report) => Ok(report),
@@ -210,7 +210,7 @@ pub async fn responds_within(node: &Node, member: u64, timeout: Duration) -> boo
     let answered = async {
         // Any small request would do as a ping.
         while let Err(raft::CallError::Unreachable(_)) =
-            protocol::FEATURE_LEVEL.ask(node.raft(), member, &(), timeout).await
+            protocol::GET_FEATURE_LEVEL.ask(node.raft(), member, &(), timeout).await
         {
             tokio::time::sleep(ASK_AGAIN_AFTER).await;
         }

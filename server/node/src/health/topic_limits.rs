@@ -4,14 +4,14 @@
 //! other partition without a leader keeps the share that it has.
 
 use crate::cluster::format_partition_list;
-use crate::cluster::shares::has_limit;
+use crate::cluster::shares::has_concurrency_or_rate_limit;
 use crate::node::Node;
 
 /// The most topics that the alarm names.
 const NAMED_TOPICS_MAX: usize = 20;
 
 /// Returns the alarm, from this node's replica of partition 0.
-pub fn stalled_topics_alarm(node: &Node, groups: &[raft::GroupStatus]) -> Option<String> {
+pub fn stalled_by_limits_alarm(node: &Node, groups: &[raft::GroupStatus]) -> Option<String> {
     let leaderless: Vec<u32> =
         groups.iter().filter(|group| !group.has_live_leader).map(|group| group.partition).collect();
     // If no partition has a leader, the limits are not the reason why work stalls.
@@ -19,8 +19,10 @@ pub fn stalled_topics_alarm(node: &Node, groups: &[raft::GroupStatus]) -> Option
         return None;
     }
     let topics = node.settings_replica().ok()?.published_state().topics();
-    let names =
-        topics.iter().filter(|topic| has_limit(topic)).map(|topic| format!("{}/{}", topic.namespace, topic.name));
+    let names = topics
+        .iter()
+        .filter(|topic| has_concurrency_or_rate_limit(topic))
+        .map(|topic| format!("{}/{}", topic.namespace, topic.name));
     alarm_text(&leaderless, names.collect())
 }
 

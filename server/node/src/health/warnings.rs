@@ -11,23 +11,23 @@ use sha2::{Digest, Sha256};
 
 use super::episodes::{EpisodeChanges, EpisodeTracker};
 use super::report::Survey;
-use crate::cluster::labelled_list;
+use crate::cluster::format_noun_with_numbers;
 use crate::cluster::protocol::{self, WarningReport};
 use crate::cluster::reports::{HashMismatch, PeerReport};
 use crate::config::Config;
 use crate::node::Node;
-use crate::security::preflight::{is_client_port_exposed, is_exposed_to_network};
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::security::preflight::{exposes_client_or_peer_port, is_client_port_exposed};
+use crate::time::clock::sleep_until_process_wide_tick;
 
 /// The start of each warning about blocked triggers, by which the console finds them in the status.
-pub const BLOCKED_WORK_PREFIX: &str = "blocked work: ";
+pub const BLOCKED_WORK_WARNING_PREFIX: &str = "blocked work: ";
 
 const EXCHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Returns the warnings of all nodes. A warning that several nodes have is listed once.
 pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
     let mut by_node = BTreeMap::from([(node.raft().id(), local_warnings(node))]);
-    by_node.extend(node.cluster().reports.lock().others.iter().map(|(id, peer)| (*id, peer.warnings.clone())));
+    by_node.extend(node.cluster().warning_reports.lock().by_peer.iter().map(|(id, peer)| (*id, peer.warnings.clone())));
     let mut by_text: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (id, warnings) in by_node {
         warnings.into_iter().for_each(|text| by_text.entry(text).or_default().push(id.to_string()));
@@ -35,7 +35,7 @@ pub fn for_cluster(node: &Node, series_warnings: Vec<String>) -> Vec<String> {
     let mut all_warnings = about_differences_between_nodes(node);
     all_warnings.extend(series_warnings);
     for (text, ids) in by_text {
-        all_warnings.push(format!("{}: {text}", labelled_list("node", &ids)));
+        all_warnings.push(format!("{}: {text}", format_noun_with_numbers("node", &ids)));
     }
     all_warnings
 }
@@ -45,7 +45,7 @@ pub(super) fn about_differences_between_nodes(node: &Node) -> Vec<String> {
     let mut all_warnings =
         describe_mismatches(node, |peer| &peer.api_keys_mismatch, "api.keys_file", "copy one file to all nodes");
     all_warnings.extend(tzdb_mismatch_warning(node));
-    all_warnings.extend(super::initial_members::outdated_list_warning(node));
+    all_warnings.extend(super::initial_members::outdated_member_config_warning(node));
     all_warnings
 }
 
@@ -67,8 +67,8 @@ pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
 /// Returns the nodes that have each version of the time zone data, as far as this node knows.
 pub fn nodes_by_tzdb_version(node: &Node) -> BTreeMap<String, Vec<u64>> {
     let mut by_version = BTreeMap::from([(node.time_zones().version().to_owned(), vec![node.raft().id()])]);
-    let reports = node.cluster().reports.lock();
-    for (id, peer) in &reports.others {
+    let reports = node.cluster().warning_reports.lock();
+    for (id, peer) in &reports.by_peer {
         by_version.entry(peer.tzdb_version.clone()).or_default().push(*id);
     }
     by_version
@@ -77,7 +77,7 @@ pub fn nodes_by_tzdb_version(node: &Node) -> BTreeMap<String, Vec<u64>> {
 fn tzdb_mismatch_warning(node: &Node) -> Option<String> {
     let describe = |(version, mut ids): (String, Vec<u64>)| {
         ids.sort_unstable();
-        format!("{version} on {}", labelled_list("node", &ids))
+        format!("{version} on {}", format_noun_with_numbers("node", &ids))
     };
     let versions: Vec<String> = nodes_by_tzdb_version(node).into_iter().map(describe).collect();
     (versions.len() > 1)
@@ -88,9 +88,9 @@ fn tzdb_mismatch_warning(node: &Node) -> Option<String> {
 /// differing reports so far: if two calls return the same number, no node reported other data between them.
 pub fn tzdb_agreement_token(node: &Node) -> Option<u64> {
     let members = node.raft().members();
-    let reports = node.cluster().reports.lock();
+    let reports = node.cluster().warning_reports.lock();
     let has_ours =
-        |id: u64| reports.others.get(&id).is_some_and(|peer| peer.tzdb_version == node.time_zones().version());
+        |id: u64| reports.by_peer.get(&id).is_some_and(|peer| peer.tzdb_version == node.time_zones().version());
     members
         .iter()
         .all(|member| member.node == node.raft().id() || has_ours(member.node))
@@ -115,8 +115,8 @@ fn describe_mismatches(
 ) -> Vec<String> {
     let own_id = node.raft().id();
     let now = node.clock().monotonic_time();
-    let reports = node.cluster().reports.lock();
-    let others = reports.others.iter().filter(|(_, peer)| mismatch_of(peer).has_outlasted_grace(now));
+    let reports = node.cluster().warning_reports.lock();
+    let others = reports.by_peer.iter().filter(|(_, peer)| mismatch_of(peer).is_old_enough_to_warn(now));
     others.map(|(id, _)| format!("{option} differs between node {own_id} and node {id}; {advice}")).collect()
 }
 
@@ -128,15 +128,15 @@ pub async fn exchange_with_peers(node: Node) {
         let this = node.clone();
         let Ok(ours) = tokio::task::spawn_blocking(move || own_report(&this)).await else { return };
         log_changes(logged.update(&ours.warnings, Instant::now()));
-        node.cluster().reports.lock().own = Some(ours.clone());
-        for (id, theirs) in protocol::WARNINGS.ask_others(node.raft(), &(), EXCHANGE_INTERVAL).await {
-            node.cluster().reports.record(id, theirs, &ours, node.clock().monotonic_time());
+        node.cluster().warning_reports.lock().own = Some(ours.clone());
+        for (id, theirs) in protocol::GET_WARNINGS.ask_others(node.raft(), &(), EXCHANGE_INTERVAL).await {
+            node.cluster().warning_reports.record(id, theirs, &ours, node.clock().monotonic_time());
         }
         let members = node.raft().members();
         let unreachable = node.unreachable_members();
         let is_member = |id: &u64| members.iter().any(|member| member.node == *id);
-        node.cluster().reports.lock().others.retain(|id, _| is_member(id) && !unreachable.contains(id));
-        sleep_until_aligned_tick(EXCHANGE_INTERVAL).await;
+        node.cluster().warning_reports.lock().by_peer.retain(|id, _| is_member(id) && !unreachable.contains(id));
+        sleep_until_process_wide_tick(EXCHANGE_INTERVAL).await;
     }
 }
 
@@ -181,7 +181,7 @@ fn local_warnings(node: &Node) -> Vec<String> {
 pub fn about_config(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     let tls = config.tls.as_ref();
-    if is_exposed_to_network(config) && tls.is_none() {
+    if exposes_client_or_peer_port(config) && tls.is_none() {
         warnings.push("no TLS: traffic can be read, and anyone can act as a node; see `bosingak setup`".into());
     }
     if is_client_port_exposed(config) && (config.api_keys_file.is_none() || config.allows_anonymous_access) {

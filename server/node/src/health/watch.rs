@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use super::episodes::EpisodeTracker;
 use super::{alarms, manual_review, placement, report, warnings};
 use crate::node::Node;
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The interval after a check without alarms. Each check asks all nodes about all partitions.
@@ -24,22 +24,25 @@ pub async fn run(node: Node) {
     let mut alerted_alarms = EpisodeTracker::new(ALERT_AFTER, LOG_AFTER);
     let mut period = CHECK_EVERY;
     loop {
-        sleep_until_aligned_tick(period).await;
-        let mut survey = report::survey_all_nodes(&node, report::LONG_SURVEY_TIMEOUT).await;
-        if node.lifecycle().is_leaving() {
+        sleep_until_process_wide_tick(period).await;
+        let mut health_reports_by_node = report::survey_all_nodes(&node, report::LONG_SURVEY_TIMEOUT).await;
+        if node.lifecycle().is_shutting_down() {
             continue;
         }
         // The other nodes log their own alarms.
-        let others = survey.values_mut().flatten().filter(|report| report.node != node.raft().id());
+        let others = health_reports_by_node.values_mut().flatten().filter(|report| report.node != node.raft().id());
         others.for_each(|report| report.alarms.clear());
-        let alarms = [alarms::from_survey(&node, &survey), manual_review::alarms(&survey)].concat();
+        let alarms =
+            [alarms::from_survey(&node, &health_reports_by_node), manual_review::alarms(&health_reports_by_node)]
+                .concat();
         period = if alarms.is_empty() { QUIET_CHECK_EVERY } else { CHECK_EVERY };
         let now = Instant::now();
         let changes = logged_alarms.update(&alarms, now);
         changes.started.iter().for_each(|text| tracing::warn!("alarm: {text}"));
         changes.ended.iter().for_each(|text| tracing::info!("an alarm has ended: {text}"));
 
-        let layout_warnings = if node.is_member() { placement::warnings(&node, &survey) } else { Vec::new() };
+        let layout_warnings =
+            if node.is_member() { placement::warnings(&node, &health_reports_by_node) } else { Vec::new() };
         warnings::log_changes(
             logged_warnings.update(&[layout_warnings, warnings::about_differences_between_nodes(&node)].concat(), now),
         );

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use scheduler::command::{Kind, RetryPolicy, Schedule, SetTopic, TopicSettings, When};
+use scheduler::command::{CommandKind, RetryPolicy, Schedule, SetTopic, TopicSettings, When};
 use scheduler::dispatcher::{OutcomeResult, OutcomeVerdict, SessionStatus};
 use scheduler::lane::Class;
 use scheduler::record;
@@ -23,7 +23,7 @@ use tokio::sync::watch;
 pub use crate::replica::canary_topic::{NAMESPACE, TOPIC, is_canary_topic};
 
 use super::dispatch::DispatcherHandle;
-use super::internal_executor::{BuiltInExecutor, succeed};
+use super::internal_executor::{BuiltInExecutor, succeed_with_command};
 use super::leader_clock::LeaderClock;
 use super::proposer::{Proposer, refusal_of};
 use crate::replica::feed::PublishedState;
@@ -46,7 +46,7 @@ const OVERDUE_SLACK: Duration = Duration::from_secs(5);
 
 /// Returns whether a dispatcher session belongs to a built-in executor, such as that of canaries or internal triggers.
 pub fn is_built_in_session(session: &SessionStatus) -> bool {
-    session.executor.starts_with(crate::validate::RESERVED_PREFIX)
+    session.executor.starts_with(crate::validate::INTERNAL_NAME_PREFIX)
 }
 
 /// The age of a partition's canary, as this node knows it.
@@ -123,7 +123,7 @@ impl CanaryRunner<'_> {
             topic: TOPIC,
             in_flight_max: 2 * ID_COUNT as u32,
         };
-        let handler = |_, _, _| succeed(Bytes::new());
+        let handler = |_, _, _| succeed_with_command(Bytes::new());
         let complete = executor.serve(self.dispatcher.clone(), &handler, |result| self.record_result(result));
         tokio::join!(self.schedule_periodically(interval), complete);
     }
@@ -134,7 +134,7 @@ impl CanaryRunner<'_> {
             .published_state
             .topics()
             .iter()
-            .any(|topic| is_canary_topic(topic) && topic.version >= SETTINGS_VERSION)
+            .any(|topic| is_canary_topic(topic) && topic.settings_version >= SETTINGS_VERSION)
         {
             let command = SetTopic {
                 namespace: NAMESPACE.into(),
@@ -142,7 +142,7 @@ impl CanaryRunner<'_> {
                 version: SETTINGS_VERSION,
                 settings: Some(settings()),
             };
-            if let Ok(pending) = self.proposer.propose_internal(Kind::SetTopic(command))
+            if let Ok(pending) = self.proposer.propose_internal(CommandKind::SetTopic(command))
                 && pending.wait().await.is_ok()
             {
                 return;
@@ -174,7 +174,7 @@ impl CanaryRunner<'_> {
             for _ in 0..ID_COUNT {
                 id_suffix = (id_suffix + 1) % ID_COUNT;
                 let command = schedule_command(format!("{prefix}{id_suffix}"), now.after(lead_time));
-                let answer = match self.proposer.propose_internal(Kind::Schedule(command)) {
+                let answer = match self.proposer.propose_internal(CommandKind::Schedule(command)) {
                     Ok(pending) => pending.wait().await,
                     Err(error) => Err(error),
                 };
@@ -259,10 +259,10 @@ mod tests {
     /// Fails if a late canary increases the age.
     #[test]
     fn the_age_is_that_of_the_newest_completed_canary() {
-        let clock = Clock::virtual_at(Timestamp::from_millis(0));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(0));
         let canary = CanaryAge::new(Some(10 * SECOND), clock.clone());
         let age = || canary.clock.monotonic_time().as_millis() as i64 - canary.last_due_ms.load(Ordering::Relaxed);
-        clock.advance_to(Timestamp::from_millis(60_000));
+        clock.advance_if_virtual(Timestamp::from_millis(60_000));
         assert_eq!(age(), 60_000);
         canary.record_completion(3 * SECOND);
         assert_eq!(age(), 3_000);
@@ -274,9 +274,9 @@ mod tests {
 
     #[test]
     fn a_virtual_clock_that_leaps_ages_no_canary() {
-        let clock = Clock::virtual_at(Timestamp::from_millis(0));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(0));
         let canary = CanaryAge::new(Some(SECOND), clock.clone());
-        clock.advance_to(Timestamp::from_millis(86_400_000));
+        clock.advance_if_virtual(Timestamp::from_millis(86_400_000));
         assert!(canary.age().expect("there are canaries") < canary.age_max().expect("there are canaries"));
         assert_eq!(CanaryAge::new(None, clock).age(), None);
     }
@@ -288,7 +288,7 @@ mod tests {
                 let id = format!("{}3", id_prefix(partition, count));
                 assert_eq!(routing::partition_of(NAMESPACE, &id, count), partition, "{id}");
                 assert!(
-                    id.starts_with(crate::validate::RESERVED_PREFIX) && id.len() <= crate::validate::ID_CHARS_MAX,
+                    id.starts_with(crate::validate::INTERNAL_NAME_PREFIX) && id.len() <= crate::validate::ID_CHARS_MAX,
                     "{id}"
                 );
             }
@@ -311,8 +311,9 @@ mod tests {
             version: SETTINGS_VERSION,
             settings: Some(settings()),
         };
-        let at = |due| Kind::Schedule(schedule_command(format!("{}0", id_prefix(0, 1)), Timestamp::from_millis(due)));
-        let commands = [Kind::SetTopic(set), at(5_000), at(6_000)].map(|kind| Command { kind: Some(kind) });
+        let at =
+            |due| CommandKind::Schedule(schedule_command(format!("{}0", id_prefix(0, 1)), Timestamp::from_millis(due)));
+        let commands = [CommandKind::SetTopic(set), at(5_000), at(6_000)].map(|kind| Command { kind: Some(kind) });
         let entry = Entry { time: 1_000, commands: commands.into(), feature_level: FEATURE_LEVEL };
         let mut machine = Machine::new(scheduler::domain::NoDomain);
         let applied = machine.apply(1, entry.encode_to_vec().into(), &mut Overlay::new(&store)).expect("applied");

@@ -12,7 +12,9 @@ use bytes::Bytes;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use prost::Message;
-use scheduler::dispatcher::{Delivery, HeldLease, Hello, Outcome, OutcomeResult, OutcomeVerdict, WorkResult};
+use scheduler::dispatcher::{
+    Delivery, ExecutorLeaseRef, Hello, OutcomeResult, OutcomeVerdict, ReportedOutcome, WorkResult,
+};
 use scheduler::record::{Topic, Trigger};
 use tokio::sync::{oneshot, watch};
 
@@ -32,13 +34,13 @@ pub async fn run(
 ) {
     // The payload is the command.
     serve_topic(partition, published_state, dispatcher, domain::triggers::INTERNAL_TOPIC, |_, _, command| {
-        succeed(command)
+        succeed_with_command(command)
     })
     .await;
 }
 
 /// Completes a trigger at once. The encoded `business_command` is applied with the completion, unless it is empty.
-pub(super) async fn succeed(business_command: Bytes) -> WorkResult {
+pub(super) async fn succeed_with_command(business_command: Bytes) -> WorkResult {
     WorkResult::success(business_command)
 }
 
@@ -125,7 +127,7 @@ impl BuiltInExecutor {
         on_verdict: &impl Fn(&OutcomeResult),
     ) {
         let BuiltInExecutor { partition, topic, in_flight_max, .. } = *self;
-        let (outbound, mut outbox) = dispatch::outbox();
+        let (outbound, mut session_messages) = dispatch::outbox();
         let (reply, welcome) = oneshot::channel();
         let executor: Arc<str> = topic.into();
         let hello = Hello {
@@ -136,17 +138,17 @@ impl BuiltInExecutor {
             bytes_max: usize::MAX,
             ..Hello::default()
         };
-        if dispatcher.send(partition, DispatchEvent::Open { hello, outbound, reply }).await.is_err() {
+        if dispatcher.send(partition, DispatchEvent::OpenSession { hello, outbound, reply }).await.is_err() {
             return;
         }
         let Ok(welcome) = welcome.await else { return };
         let mut running = FuturesUnordered::new();
         loop {
             tokio::select! {
-                outbound = outbox.recv() => match outbound {
+                outbound = session_messages.recv() => match outbound {
                     Some(SessionMessage::Deliveries(deliveries)) => running.extend(deliveries.into_iter().map(|delivery| run_delivery(delivery, handler))),
-                    Some(SessionMessage::Results(results)) => results.iter().for_each(on_verdict),
-                    Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::Extended(_)) => {}
+                    Some(SessionMessage::OutcomeResults(results)) => results.iter().for_each(on_verdict),
+                    Some(SessionMessage::ShardsAssigned { .. } | SessionMessage::LeasesExtended(_)) => {}
                     Some(SessionMessage::GoAway { .. }) | None => return,
                 },
                 Some(first) = running.next() => {
@@ -167,7 +169,7 @@ impl BuiltInExecutor {
 async fn run_delivery<F: Future<Output = WorkResult>>(
     delivery: Delivery,
     handler: &impl Fn(Arc<str>, String, Bytes) -> F,
-) -> Outcome {
+) -> ReportedOutcome {
     let row = delivery.row;
     let namespace = delivery.topic.namespace.clone();
     let result = match Trigger::decode(row.value.clone()) {
@@ -175,10 +177,16 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
         Err(error) => WorkResult::Fail { error: error.to_string() },
     };
     let generation = row.position.generation;
-    let lease =
-        HeldLease { namespace, id: row.id, generation, token: delivery.token, attempt: row.attempt, progress: None };
+    let lease = ExecutorLeaseRef {
+        namespace,
+        id: row.id,
+        generation,
+        token: delivery.token,
+        attempt: row.attempt,
+        progress: None,
+    };
     // The dispatcher only echoes `sequence` in its response.
-    Outcome { sequence: generation.number(), result, lease }
+    ReportedOutcome { sequence: generation.number(), result, lease }
 }
 
 /// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
@@ -211,8 +219,8 @@ mod tests {
             namespace,
             name,
             settings,
-            version: 0,
-            idle: false,
+            settings_version: 0,
+            empty_at_last_sweep: false,
             deleted: false,
             namespace_paused: false,
             share: None,

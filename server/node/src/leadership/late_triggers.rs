@@ -48,7 +48,7 @@ mod tests {
             topic: topic.clone(),
             id: number.to_string().into(),
             due: at,
-            late_until: at,
+            lateness_ended_at: at,
             cause: LateCause::NoCredit,
             detail: "busy",
         };

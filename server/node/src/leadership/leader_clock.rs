@@ -34,7 +34,7 @@ impl LeaderClock {
     pub fn new(partition: u32, clock: Clock, watermark: Timestamp, voters: Vec<u64>) -> LeaderClock {
         let voter_count = if clock.is_virtual() { 1 } else { voters.len().max(1) };
         // A virtual clock continues from the newest time in the log, if that is later.
-        clock.advance_to(watermark);
+        clock.advance_if_virtual(watermark);
         let rules = TimeRules::new(watermark, voter_count, clock.monotonic_time());
         LeaderClock {
             partition,
@@ -46,7 +46,7 @@ impl LeaderClock {
     /// Returns the timestamp for an entry that is proposed now. It never decreases.
     pub fn now(&self) -> Timestamp {
         let mut state = self.state.lock();
-        let entry_time = state.rules.choose_entry_time(self.clock.read());
+        let entry_time = state.rules.choose_entry_time(self.clock.read_wall_and_monotonic());
         // A gap below one second is not logged: an idle partition may show one after its leader was paused.
         if let Some(from) = entry_time.jumped_from.filter(|from| entry_time.time.since(*from) >= Delay::from_secs(1)) {
             let gap = entry_time.time.since(from);
@@ -87,7 +87,7 @@ impl LeaderClock {
     /// Accepts this node's clock on an operator's request, and returns the new time.
     pub fn accept_own_clock(&self) -> Timestamp {
         let mut state = self.state.lock();
-        let time = state.rules.accept_own_clock(self.clock.read());
+        let time = state.rules.accept_own_clock(self.clock.read_wall_and_monotonic());
         state.hold_reason = None;
         state.alarm = None;
         time
@@ -131,7 +131,7 @@ mod tests {
         let an_hour_ago = Timestamp::from_millis(clock.wall_time().as_millis() - 3_600_000);
         let leader = LeaderClock::new(0, clock.clone(), an_hour_ago, vec![1, 2, 3]);
         let agrees = || {
-            let now = clock.read();
+            let now = clock.read_wall_and_monotonic();
             ClockSample { wall: now.wall, monotonic: now.monotonic }
         };
         leader.record_sample(4, agrees());

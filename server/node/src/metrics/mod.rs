@@ -18,7 +18,7 @@ use metrics::{
 };
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use scheduler::dispatcher::{Delivery, LateCause, LatenessEvents, OutcomeResult, OutcomeVerdict};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::time::Timestamp;
 
 use lateness::{is_first_attempt, lateness};
@@ -26,7 +26,7 @@ use lateness::{is_first_attempt, lateness};
 pub const LATENESS: &str = "bosingak_trigger_lateness_seconds";
 pub const CANARY_LATENESS: &str = "bosingak_canary_lateness_seconds";
 pub const CANARY_AGE: &str = "bosingak_canary_age_seconds";
-pub const CANARY_AGE_MAX: &str = "bosingak_canary_age_max_seconds";
+pub const CANARY_OVERDUE_AGE: &str = "bosingak_canary_age_max_seconds";
 pub const LATE_TRIGGERS: &str = "bosingak_late_triggers_total";
 pub const CERTIFICATE_REMAINING: &str = "bosingak_certificate_remaining_seconds";
 pub const PLAINTEXT_CONNECTIONS: &str = "bosingak_plain_connections_total";
@@ -38,7 +38,7 @@ pub const MEMORY_BUDGET_USED: &str = "bosingak_budget_used_bytes";
 pub const MEMORY_BUDGET_MAX: &str = "bosingak_budget_max_bytes";
 pub const LIMIT_HITS: &str = "bosingak_limit_hits_total";
 pub const LEASES_EXPIRED: &str = "bosingak_lease_expired_total";
-pub const FORECAST: &str = "bosingak_forecast_triggers";
+pub const TRIGGERS_DUE_PER_HOUR: &str = "bosingak_forecast_triggers";
 pub const EXECUTOR_CAPACITY: &str = "bosingak_executor_capacity";
 pub const DEAD_LETTERS: &str = "bosingak_dead_letters";
 pub const DELIVERIES: &str = "bosingak_deliveries_total";
@@ -76,7 +76,7 @@ pub const WAITING_TRIGGERS: &str = "bosingak_waiting_triggers";
 pub const TRIGGERS_WITHOUT_EXECUTOR: &str = "bosingak_unserved_triggers";
 pub const CLOCK_OFFSET: &str = "bosingak_clock_offset_seconds";
 pub const PEER_RTT: &str = "bosingak_raft_peer_rtt_seconds";
-pub const CLOCK_HELD: &str = "bosingak_clock_held";
+pub const TIME_HELD_AFTER_JUMP: &str = "bosingak_clock_held";
 pub const NODE_UNFIT: &str = "bosingak_node_unfit";
 pub const DISK_FREE: &str = "bosingak_disk_free_bytes";
 pub const ALLOCATED_BYTES: &str = "bosingak_memory_allocated_bytes";
@@ -243,7 +243,7 @@ pub fn record_deliveries(now: Timestamp, deliveries: &[Delivery]) {
 }
 
 /// Counts the triggers that met and missed their topic's lateness target.
-pub fn record_target_results(partition: u32, (met, missed): (u64, u64)) {
+pub fn record_lateness_target_results(partition: u32, (met, missed): (u64, u64)) {
     for (result, count) in [("met", met), ("missed", missed)] {
         counter!(LATENESS_TARGET_RESULTS, "partition" => partition.to_string(), "result" => result).increment(count);
     }
@@ -289,7 +289,7 @@ pub fn record_outcomes(results: &[OutcomeResult]) {
     }
     for result in results {
         if let (OutcomeVerdict::Accepted, Some(receipt)) = (&result.verdict, &result.receipt)
-            && receipt.outcome == Outcome::Completed
+            && receipt.outcome == TriggerStatus::Completed
             && receipt.attempt == 1
         {
             lateness_histogram.record(lateness(receipt.decided_at, receipt.due));
@@ -321,7 +321,7 @@ pub fn record_user_rate_limited(limit: &'static str) {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RedeemAttempt {
     /// The code belongs to a gift, or the call failed without revealing whether it does.
-    Right,
+    CorrectOrUndisclosed,
     WrongCode,
     /// The terminal is unknown, or its secret is wrong.
     WrongSecret,
@@ -331,7 +331,7 @@ pub enum RedeemAttempt {
 /// Counts a terminal's attempt to redeem a code.
 pub fn record_redeem_attempt(attempt: RedeemAttempt) {
     let result = match attempt {
-        RedeemAttempt::Right => "right",
+        RedeemAttempt::CorrectOrUndisclosed => "right",
         RedeemAttempt::WrongCode => "wrong_code",
         RedeemAttempt::WrongSecret => "wrong_secret",
         RedeemAttempt::Locked => "locked",

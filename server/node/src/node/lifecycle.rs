@@ -16,7 +16,7 @@ pub struct Lifecycle {
     is_bootstrapping: AtomicBool,
     is_joining: AtomicBool,
     /// Cancelled when a shutdown begins. The node stays a member of the cluster, and streams continue until `stopping`.
-    leaving: CancellationToken,
+    shutdown_begun: CancellationToken,
     stopping: CancellationToken,
 }
 
@@ -50,13 +50,13 @@ impl Lifecycle {
     }
 
     /// Marks the start of a shutdown, so that load balancers send calls elsewhere.
-    pub fn begin_leaving(&self) {
-        self.leaving.cancel();
+    pub fn announce_shutdown(&self) {
+        self.shutdown_begun.cancel();
     }
 
     /// Returns whether a shutdown has begun.
-    pub fn is_leaving(&self) -> bool {
-        self.leaving.is_cancelled() || self.stopping.is_cancelled()
+    pub fn is_shutting_down(&self) -> bool {
+        self.shutdown_begun.is_cancelled() || self.stopping.is_cancelled()
     }
 
     pub(super) fn begin_stopping(&self) {

@@ -24,9 +24,9 @@ use crate::cluster::queries::QueryRouter;
 use crate::config::Config;
 use crate::error::Error;
 use crate::leadership::late_triggers::LateTriggers;
-use crate::partition::{NodeParts, Partition};
+use crate::partition::{Partition, SharedNodeResources};
 use crate::ports::Ports;
-use crate::replica::disk::DiskGuard;
+use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::machine::PartitionMachine;
 use crate::security::api_keys::ApiKeys;
 use crate::security::payload_keys::Keyring;
@@ -54,7 +54,7 @@ impl WeakNode {
 
 struct Shared {
     config: Config,
-    parts: NodeParts,
+    parts: SharedNodeResources,
     raft: raft::Node<PartitionMachine>,
     partitions: Vec<Partition>,
     tls: Arc<Tls>,
@@ -139,7 +139,7 @@ impl Node {
     }
 
     /// Returns the guard that checks the free space of the disk.
-    pub fn disk(&self) -> &DiskGuard {
+    pub fn disk(&self) -> &DiskSpaceMonitor {
         &self.0.parts.disk
     }
 
@@ -178,7 +178,7 @@ impl Node {
     /// Returns whether a write has waited for seconds. [`Fitness`] does not always show that, because a slow disk makes
     /// a node unfit only if a healthy majority can serve without it.
     pub fn has_hung_disk(&self) -> bool {
-        self.0.raft.write_latency() > PEER_SILENCE_MAX
+        self.0.raft.log_write_latency() > PEER_SILENCE_MAX
     }
 
     /// Compares the clocks of all members.

@@ -42,12 +42,12 @@ impl Node {
                 move |partition| PartitionMachine::new(published_states[partition as usize].clone())
             })
             .await?;
-        ports.reserve_descriptors_for_stores(raft.store_files_max()).await;
-        let disk = DiskGuard::new(config.free_space_min_bytes);
+        ports.reserve_descriptors_for_stores(raft.store_open_files_max()).await;
+        let disk = DiskSpaceMonitor::new(config.free_space_min_bytes);
         disk.measure(&config.data_dir);
-        raft.set_disk_full(disk.check_free_space().is_err());
-        raft.set_spare_disk_bytes(disk.spare_bytes());
-        let parts = NodeParts {
+        raft.set_disk_nearly_full(disk.check_free_space().is_err());
+        raft.set_spare_disk_bytes(disk.free_bytes_above_minimum());
+        let parts = SharedNodeResources {
             node_id: member.node,
             disk,
             rounds: SharedRounds::start(raft.runtime()),
@@ -77,11 +77,11 @@ impl Node {
             // The replica count and the zones.
             layout: Layout::open(&config.data_dir),
             clock_offsets: Default::default(),
-            reports: Default::default(),
-            pauses: Default::default(),
+            warning_reports: Default::default(),
+            known_pauses: Default::default(),
             quotas: Default::default(),
-            shares: Default::default(),
-            reserved_topics: Default::default(),
+            share_coordination: Default::default(),
+            reserved_topics_cache: Default::default(),
         };
         Ok(Node(Arc::new(Shared {
             parts,
@@ -107,13 +107,13 @@ impl Node {
 
 /// Keeps this node drained if it was drained before its restart.
 fn load_drained_state(config: &Config, raft: &raft::Node<PartitionMachine>) -> DrainedNodes {
-    let is_drained = drained::has_marker(&config.data_dir);
+    let is_drained = drained::has_marker_file(&config.data_dir);
     if is_drained {
         tracing::warn!("this node is drained; run `bosingak cluster undrain {}` to return it to service", raft.id());
     }
     let drained = DrainedNodes::default();
     drained.set(raft.id(), is_drained);
-    raft.set_draining(is_drained);
+    raft.set_draining_leadership(is_drained);
     drained
 }
 
@@ -124,7 +124,7 @@ fn knows_its_addresses(config: &Config, member: &raft::Member) -> bool {
     let is_routable =
         |endpoint: &str| endpoint.parse::<SocketAddr>().map_or(true, |address| !address.ip().is_unspecified());
     (is_advertised || !config.joins_existing_cluster)
-        && is_routable(&member.endpoint)
+        && is_routable(&member.client_endpoint)
         && is_routable(&member.peer_endpoint)
 }
 
@@ -142,7 +142,7 @@ fn raft_config(
     raft::Config {
         transport: Arc::new(transport),
         // Rejects peers whose feature level is too old.
-        admission: Some(Arc::new(feature_levels)),
+        handshake_check: Some(Arc::new(feature_levels)),
         announce_addresses: knows_its_addresses(config, &member),
         partitions: config.partition_count,
         timing: raft::Timing {
@@ -151,15 +151,15 @@ fn raft_config(
             election_max: config.election_max,
         },
         checkpoints: raft::CheckpointConfig {
-            log_bytes: config.checkpoint_log_bytes,
-            age: config.checkpoint_age,
+            after_applied_bytes: config.checkpoint_log_bytes,
+            after_elapsed: config.checkpoint_age,
             log_bytes_max: config.log_max_bytes,
             // Check often enough to respect a short `checkpoint_age`.
-            interval: (config.checkpoint_age / 4).clamp(CHECKPOINT_INTERVAL_MIN, CHECKPOINT_INTERVAL_MAX),
+            check_interval: (config.checkpoint_age / 4).clamp(CHECKPOINT_INTERVAL_MIN, CHECKPOINT_INTERVAL_MAX),
             ..Default::default()
         },
         log: raft::LogConfig { segment_bytes: config.log_segment_bytes, ..Default::default() },
-        sync_delay: config.sync_delay,
+        simulated_sync_delay: config.simulated_sync_delay,
         wait_before_bootstrap: config.wait_before_bootstrap,
         snapshot_bytes_per_second: config.rebalance_bytes_per_second,
         store: raft::StoreConfig {

@@ -17,14 +17,14 @@ impl Node {
     }
 
     /// Rejects new commands, and ends all streams.
-    pub fn begin_stopping(&self) {
+    pub fn reject_commands_and_end_streams(&self) {
         self.partitions().iter().for_each(|partition| partition.proposer().stop());
         self.lifecycle().begin_stopping();
     }
 
     /// Returns whether load balancers should send calls here: the node is neither drained nor shutting down.
     pub fn wants_calls(&self) -> bool {
-        !self.lifecycle().is_leaving() && !self.cluster().drained_nodes.contains(self.0.raft.id())
+        !self.lifecycle().is_shutting_down() && !self.cluster().drained_nodes.contains(self.0.raft.id())
     }
 
     /// Returns whether every partition has a leader, and the replicas of this node are open and have caught up.
@@ -34,7 +34,7 @@ impl Node {
 
     /// Returns whether no replica on this node is behind its leader. One that is being moved here does not count.
     pub fn has_caught_up(&self) -> bool {
-        self.0.raft.groups().iter().all(|group| group.entries_behind().is_none())
+        self.0.raft.groups().iter().all(|group| group.entries_behind_if_catching_up().is_none())
     }
 
     /// Returns whether a load balancer should send calls to this node, and an orchestrator may stop another one.
@@ -43,8 +43,10 @@ impl Node {
     /// node stays available as long as it can serve any partition.
     pub fn is_available(&self) -> bool {
         let partitions = self.partitions();
-        let serves_some = || partitions[0].complete_replica().is_some() && partitions.iter().any(Partition::has_leader);
-        let serves = self.is_ready() || (self.0.raft.has_partial_placement() && serves_some() && self.has_caught_up());
+        let serves_some =
+            || partitions[0].usable_replica().is_some() && partitions.iter().any(Partition::has_confirmed_leader);
+        let serves =
+            self.is_ready() || (self.0.raft.not_all_members_vote_everywhere() && serves_some() && self.has_caught_up());
         if !serves || !self.partitions_awaiting_this_node().is_empty() {
             return false;
         }

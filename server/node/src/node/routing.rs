@@ -4,10 +4,10 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prost::Message;
-use scheduler::upgrade::LEVEL_PREVIOUS;
+use scheduler::upgrade::PREVIOUS_RELEASE_LEVEL;
 
 use super::Node;
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::forward;
 use crate::cluster::queries::Query;
 use crate::error::Error;
@@ -59,14 +59,18 @@ impl Node {
         &self,
         partition: &Partition,
         query: &Q,
-        call: Call,
+        call: CallContext,
     ) -> Result<Q::Response, Error> {
         // Leave time to report which partition is unavailable.
         self.0.queries.query_partition(partition, query, call.time_left() * 9 / 10).await
     }
 
     /// Runs a query on all partitions concurrently, and returns the responses by partition. Fails if one fails.
-    pub async fn query_all_partitions<Q: Query>(&self, query: &Q, call: Call) -> Result<Vec<Q::Response>, Error> {
+    pub async fn query_all_partitions<Q: Query>(
+        &self,
+        query: &Q,
+        call: CallContext,
+    ) -> Result<Vec<Q::Response>, Error> {
         let responses: Vec<_> =
             self.partitions().iter().map(|partition| self.query_partition(partition, query, call)).collect();
         futures::future::try_join_all(responses).await
@@ -76,13 +80,14 @@ impl Node {
     /// a forwarded request.
     pub fn check_all_nodes_support_level(&self, partition: &Partition, level: u32) -> Result<(), Error> {
         // Every node runs at least the previous release.
-        if level <= LEVEL_PREVIOUS {
+        if level <= PREVIOUS_RELEASE_LEVEL {
             return Ok(());
         }
         // A node that has just started may not know the build of the leader yet.
         let is_unknown =
             |leader| leader != self.raft().id() && self.cluster().feature_levels.reported_by(leader).is_none();
-        let may_be_older = partition.local_feature_level() < level && partition.leader().is_some_and(is_unknown);
+        let may_be_older =
+            partition.local_replica_feature_level() < level && partition.leader().is_some_and(is_unknown);
         if may_be_older || self.cluster().feature_levels.has_build_below(level) {
             return Err(Error::UpgradeUnfinished { partition: partition.number() });
         }
@@ -94,7 +99,7 @@ impl Node {
         &self,
         partition: &Partition,
         message: &R,
-        call: Call,
+        call: CallContext,
     ) -> Result<Option<R::Response>, Error> {
         if partition.proposer().is_leading() {
             return Ok(None);
@@ -115,14 +120,14 @@ impl Node {
         &self,
         endpoint: &str,
         message: &R,
-        call: Call,
+        call: CallContext,
     ) -> Result<R::Response, Error> {
         decode::<R>(self.forward_encoded(endpoint, R::CALL.path, message.encode_to_vec().into(), call).await?)
     }
 
     /// Boxes `Fitness::await_unless_leader_lost`, which would otherwise be compiled into every call.
     fn await_encoded<'a>(&'a self, partition: &'a Partition, response: EncodedResponse<'a>) -> EncodedResponse<'a> {
-        self.fitness().await_leader_response(partition, response).boxed()
+        self.fitness().await_unless_leader_lost(partition, response).boxed()
     }
 
     /// Forwards an encoded request on the stream to a node, or else as a unary call.
@@ -134,21 +139,23 @@ impl Node {
         endpoint: &'a str,
         path: &'static str,
         request: Bytes,
-        call: Call,
+        call: CallContext,
     ) -> EncodedResponse<'a> {
         Box::pin(async move {
             crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
             // `try_call` returns `None` if the other node has not started the call and never will, so it is safe to
             // send again.
             if let Some(stream) = self.forwarder().stream_or_start_opening(endpoint)
-                && let Some(result) = stream.call(call.to_forwarded_call(path, request.clone())).await
+                && let Some(result) = stream.try_call(call.to_forwarded_call(path, request.clone())).await
             {
                 return result;
             }
             let channel = self.forwarder().channel(endpoint)?;
-            forward::send_with_retry(channel, path, move || call.forwarded_request_without_metric(request.clone()))
-                .boxed()
-                .await
+            forward::send_retrying_if_unsent(channel, path, move || {
+                call.forwarded_request_without_metric(request.clone())
+            })
+            .boxed()
+            .await
         })
     }
 }

@@ -22,7 +22,10 @@ const SCANNED_ROWS_MAX: usize = 64;
 /// respond.
 pub async fn dispatch_status(partition: &Partition) -> Option<DispatchStatus> {
     let dispatcher = partition.dispatcher()?;
-    tokio::time::timeout(STATUS_TIMEOUT, dispatcher.ask(partition.number(), DispatchEvent::Status)).await.ok().flatten()
+    tokio::time::timeout(STATUS_TIMEOUT, dispatcher.send_and_await_reply(partition.number(), DispatchEvent::Status))
+        .await
+        .ok()
+        .flatten()
 }
 
 /// The backlog of one partition.
@@ -48,10 +51,10 @@ impl Backlog {
         let mut backlog = Backlog::default();
         for lane in status.lanes.iter().filter(|lane| *lane.namespace != *canary::NAMESPACE) {
             let first = first_waiting(lane, &read_first_waiting);
-            backlog.in_flight += lane.dispatched;
+            backlog.in_flight += lane.dispatched_unfinished;
             let overdue_by = |position: Position| now.since(position.due);
             let first = first.map(overdue_by);
-            backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.overdue(now)).max(first);
+            backlog.oldest_overdue_age = backlog.oldest_overdue_age.max(lane.oldest_overdue_age(now)).max(first);
             let Some(cause) = lane.wait_cause else { continue };
             if !matches!(cause, WaitCause::Paused | WaitCause::RateLimit | WaitCause::Concurrency) {
                 backlog.oldest_waiting_age = backlog.oldest_waiting_age.max(first);
@@ -82,7 +85,7 @@ pub fn lateness_beyond_target(
 /// may be unread, calls `read_first_waiting`.
 fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> Option<Position>) -> Option<Position> {
     match lane.oldest_ready {
-        None if lane.may_have_unread && lane.dispatched == 0 => read_first_waiting(lane),
+        None if lane.may_have_unread_rows && lane.dispatched_unfinished == 0 => read_first_waiting(lane),
         first => first,
     }
 }
@@ -90,9 +93,9 @@ fn first_waiting(lane: &LaneStatus, read_first_waiting: impl Fn(&LaneStatus) -> 
 fn first_waiting_in_store(partition: &Partition, lane: &LaneStatus) -> Option<Position> {
     let end = Position { due: Timestamp::MAX, ..Position::MIN };
     // `usize::MAX`: the scan has no limit in bytes.
-    let due_rows = partition
-        .local_replica()?
-        .read_local(|rows| read::due_rows(rows, lane.lane, Position::MIN, end, SCANNED_ROWS_MAX, usize::MAX));
+    let due_rows = partition.local_replica()?.read_local(|rows| {
+        read::fired_unfinished_rows(rows, lane.lane, Position::MIN, end, SCANNED_ROWS_MAX, usize::MAX)
+    });
     // A partition that is being opened reports nothing.
     Some(due_rows.ok()?.rows.first()?.position)
 }
@@ -112,9 +115,9 @@ mod tests {
             lane: LaneId::new(TopicId(1), Class::Normal),
             namespace: "shop".into(),
             topic: "mail".into(),
-            ready: 0,
-            may_have_unread: true,
-            dispatched: 0,
+            ready_rows_in_memory: 0,
+            may_have_unread_rows: true,
+            dispatched_unfinished: 0,
             oldest: None,
             oldest_ready: None,
             wait_cause: Some(cause),
@@ -141,15 +144,15 @@ mod tests {
     #[test]
     fn long_jobs_and_held_back_triggers_do_not_count_as_waiting() {
         let works = LaneStatus {
-            may_have_unread: false,
-            dispatched: 1,
+            may_have_unread_rows: false,
+            dispatched_unfinished: 1,
             oldest: Some(at(1_000)),
             wait_cause: None,
             ..lane(WaitCause::Queued)
         };
         let limited = LaneStatus {
-            may_have_unread: false,
-            ready: 3,
+            may_have_unread_rows: false,
+            ready_rows_in_memory: 3,
             oldest_ready: Some(at(2_000)),
             oldest: Some(at(2_000)),
             ..lane(WaitCause::RateLimit)
@@ -163,8 +166,8 @@ mod tests {
     fn canaries_are_left_out() {
         let own = LaneStatus {
             namespace: canary::NAMESPACE.into(),
-            dispatched: 2,
-            ready: 2,
+            dispatched_unfinished: 2,
+            ready_rows_in_memory: 2,
             oldest: Some(at(1)),
             ..lane(WaitCause::NoCredit)
         };

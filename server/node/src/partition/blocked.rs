@@ -31,9 +31,9 @@ impl ScanCursors {
 impl Replica {
     /// Returns the id of the blocked trigger of a topic that is furthest past its due time, and by how much. It scans
     /// rows, so call it only for a topic whose counter shows blocked triggers.
-    pub fn longest_blocked(&self, topic: TopicId) -> Result<Option<(Delay, String)>, Error> {
+    pub fn most_overdue_blocked_trigger(&self, topic: TopicId) -> Result<Option<(Delay, String)>, Error> {
         let partition: &Partition = self;
-        let now = self.estimated_time();
+        let now = self.current_time_for_estimates();
         let scan_cursors = &partition.0.blocked_scan_cursors;
         // A topic without a cursor is scanned from the beginning.
         let scan_from = scan_cursors.with_cursors(|cursors| cursors.get(&topic).copied()).unwrap_or(Timestamp::MIN);

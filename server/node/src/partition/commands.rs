@@ -1,9 +1,9 @@
 //! Proposes commands, and decodes the replies and rejections of the business domains.
 
 use bytes::Bytes;
-use domain::{Business, BusinessCommand, Command, CommandOutcome, Kind, Refusal, Reply};
+use domain::{Business, BusinessCommand, Command, CommandKind, CommandOutcome, Refusal, Reply};
 use prost::Message;
-use scheduler::command::{Business as BusinessEnvelope, Kind as SchedulerCommand};
+use scheduler::command::{Business as BusinessEnvelope, CommandKind as SchedulerCommand};
 use scheduler::reply::{Refusal as SchedulerRefusal, Reply as SchedulerReply};
 
 use super::Partition;
@@ -18,19 +18,19 @@ impl Partition {
 
     /// Proposes a command of gifts, products, shops or payments, and waits until a majority has stored it. A rejection
     /// is an error.
-    pub async fn commit(&self, namespace: &str, kind: Kind) -> Result<Reply, Error> {
+    pub async fn commit_enum_style_command(&self, namespace: &str, kind: CommandKind) -> Result<Reply, Error> {
         self.commit_with_extra_triggers(namespace, kind, 0).await
     }
 
-    /// Like [`commit`](Self::commit), for a command about many records. Its log entry reserves room for
-    /// `extra_triggers`, beyond the few that every command may schedule.
+    /// Like [`commit_enum_style_command`](Self::commit_enum_style_command), for a command about many records. Its log
+    /// entry reserves room for `extra_triggers`, beyond the few that every command may schedule.
     async fn commit_with_extra_triggers(
         &self,
         namespace: &str,
-        kind: Kind,
+        kind: CommandKind,
         extra_triggers: usize,
     ) -> Result<Reply, Error> {
-        Violations::collect(|v| v.reject_reserved_namespace("namespace", namespace))?;
+        Violations::run_checks(|v| v.reject_reserved_namespace("namespace", namespace))?;
         let command = SchedulerCommand::Business(BusinessEnvelope {
             namespace: namespace.to_owned(),
             body: encode_business_command(kind),
@@ -39,15 +39,16 @@ impl Partition {
         decode_business_reply(answer.into_result(self.number()))
     }
 
-    /// Like [`commit`](Self::commit), for a business that has its own command and answer types.
+    /// Like [`commit_enum_style_command`](Self::commit_enum_style_command), for a business that has its own command and
+    /// answer types.
     pub async fn commit_business_command<B: Business>(
         &self,
         namespace: &str,
         command: B::Command,
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_feature_level(self, B::FEATURE_LEVEL)?;
-        let kind = Kind::Business(BusinessCommand::wrap::<B>(&command));
-        self.commit_with_extra_triggers(namespace, kind, B::extra_trigger_count(&command))
+        let kind = CommandKind::Business(BusinessCommand::wrap::<B>(&command));
+        self.commit_with_extra_triggers(namespace, kind, B::extra_triggers_max(&command))
             .await?
             .decode_business_answer::<B>()
             .map_err(undecodable_reply)
@@ -62,7 +63,7 @@ impl Partition {
     ) -> Result<CommandOutcome<B::Answer>, Error> {
         require_feature_level(self, B::FEATURE_LEVEL)?;
         let wrapped = wrap_business_command::<B>(namespace, &command);
-        let extra_triggers = B::extra_trigger_count(&command);
+        let extra_triggers = B::extra_triggers_max(&command);
         // An internal proposal skips the check for free disk space.
         let answer = self.proposer().propose_internal_with_extra_triggers(wrapped, extra_triggers)?.wait().await?;
         decode_business_reply(answer.into_result(self.number()))?
@@ -75,7 +76,7 @@ impl Partition {
 pub fn wrap_business_command<B: Business>(namespace: &str, command: &B::Command) -> SchedulerCommand {
     SchedulerCommand::Business(BusinessEnvelope {
         namespace: namespace.to_owned(),
-        body: encode_business_command(Kind::Business(BusinessCommand::wrap::<B>(command))),
+        body: encode_business_command(CommandKind::Business(BusinessCommand::wrap::<B>(command))),
     })
 }
 
@@ -100,7 +101,7 @@ fn undecodable_reply(error: prost::DecodeError) -> Error {
 }
 
 /// Encodes a business command.
-pub fn encode_business_command(kind: Kind) -> Bytes {
+pub fn encode_business_command(kind: CommandKind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
@@ -115,7 +116,7 @@ pub fn decode_business_error(error: Error) -> Error {
 /// Decodes the rejection of a business domain.
 pub fn decode_rejection(partition: u32, body: Bytes) -> Error {
     match Refusal::decode(body) {
-        Ok(refusal) => Error::Domain { partition, refusal },
+        Ok(refusal) => Error::BusinessRefused { partition, refusal },
         Err(error) => Error::Internal(format!("cannot decode the rejection of a business command: {error}")),
     }
 }

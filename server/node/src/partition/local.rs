@@ -42,8 +42,8 @@ impl Partition {
     }
 
     /// Returns the replica on this node, if it is open and [usable](Replica::is_usable).
-    pub fn complete_replica(&self) -> Option<Replica> {
-        self.local_replica().filter(Replica::is_complete)
+    pub fn usable_replica(&self) -> Option<Replica> {
+        self.local_replica().filter(Replica::is_usable)
     }
 
     /// Returns a namespace's pending triggers in the replica on this node, which may have halted. `None` without one.
@@ -53,15 +53,15 @@ impl Partition {
 
     /// Frees the memory of a replica whenever it is removed from this node, until dropped.
     pub async fn free_memory_after_removal(self) {
-        let mut machines = self.0.published_state.watch_machine_count();
-        let mut leadership = self.0.raft_group.leadership();
+        let mut state_machine_count = self.0.published_state.watch_state_machine_count();
+        let mut leadership = self.0.raft_group.watch_leadership();
         loop {
             // A halted replica keeps its last state, for `cluster status`.
             if self.0.raft_group.has_no_replica() {
                 self.0.published_state.clear();
             }
             tokio::select! {
-                Ok(()) = machines.changed() => {}
+                Ok(()) = state_machine_count.changed() => {}
                 Ok(()) = leadership.changed() => {}
                 else => return,
             }
@@ -100,7 +100,7 @@ impl Replica {
 
     /// Returns false while a new replica is still receiving the group's data, and after it has been removed from its
     /// group.
-    pub fn is_complete(&self) -> bool {
+    pub fn is_usable(&self) -> bool {
         self.raft_group().has_usable_replica()
     }
 }

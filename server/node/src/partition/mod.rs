@@ -34,7 +34,7 @@ use crate::leadership::dispatch;
 use crate::leadership::late_triggers::LateTriggers;
 use crate::leadership::leader_clock::LeaderClock;
 use crate::leadership::proposer::{Proposer, SharedRounds};
-use crate::replica::disk::DiskGuard;
+use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use crate::replica::record_watchers::RecordWatchers;
@@ -85,10 +85,10 @@ struct Shared {
 
 /// The parts of a node that all its partitions share.
 #[derive(Clone)]
-pub(crate) struct NodeParts {
+pub(crate) struct SharedNodeResources {
     pub node_id: u64,
     /// Rejects writes while the disk is nearly full.
-    pub disk: DiskGuard,
+    pub disk: DiskSpaceMonitor,
     pub rounds: Arc<SharedRounds>,
     pub late_triggers: LateTriggers,
     pub activity: ActivityHistory,
@@ -103,9 +103,10 @@ impl Partition {
         raft_group: raft::Group<PartitionMachine>,
         published_state: Arc<PublishedState>,
         config: &Config,
-        parts: NodeParts,
+        parts: SharedNodeResources,
     ) -> Partition {
-        let NodeParts { node_id, disk, rounds, late_triggers, activity, clock, payload_keyring, time_zones } = parts;
+        let SharedNodeResources { node_id, disk, rounds, late_triggers, activity, clock, payload_keyring, time_zones } =
+            parts;
         let number = raft_group.partition();
         Partition(Arc::new(Shared {
             node_id,
@@ -138,7 +139,7 @@ impl Partition {
     }
 
     /// Returns the recent work of topics in all partitions that this node has led.
-    pub fn activity(&self) -> &ActivityHistory {
+    pub fn node_activity_history(&self) -> &ActivityHistory {
         &self.0.activity
     }
 
@@ -152,13 +153,13 @@ impl Partition {
     }
 
     /// Returns the feature level of the newest entry on this node, or 0 if it has no replica.
-    pub fn local_feature_level(&self) -> u32 {
+    pub fn local_replica_feature_level(&self) -> u32 {
         self.0.published_state.watch_progress().borrow().feature_level
     }
 
     /// Returns the watchers of business records. They are notified only while this node has a replica.
-    pub fn record_watchers(&self) -> &RecordWatchers {
-        self.0.published_state.record_watchers()
+    pub fn business_record_watchers(&self) -> &RecordWatchers {
+        self.0.published_state.business_record_watchers()
     }
 
     pub fn proposer(&self) -> &Proposer {
@@ -209,29 +210,33 @@ impl Partition {
 
     /// Returns the id of the leader, as far as this node knows.
     pub fn leader(&self) -> Option<u64> {
-        self.0.raft_group.leadership().borrow().leader.as_ref().map(|leader| leader.node)
+        self.0.raft_group.watch_leadership().borrow().leader.as_ref().map(|leader| leader.node)
     }
 
     /// Returns the leader's client address, if another node leads.
     pub fn leader_endpoint(&self) -> Option<String> {
-        self.remote_leader_endpoint(&self.0.raft_group.leadership().borrow())
+        self.remote_leader_endpoint(&self.0.raft_group.watch_leadership().borrow())
     }
 
     /// Returns the address of the leader unless it is this node. A candidate lists itself as leader before it is
     /// elected, which is useless for forwarding.
     fn remote_leader_endpoint(&self, leadership: &raft::Leadership) -> Option<String> {
-        leadership.leader.as_ref().filter(|leader| leader.node != self.0.node_id).map(|leader| leader.endpoint.clone())
+        leadership
+            .leader
+            .as_ref()
+            .filter(|leader| leader.node != self.0.node_id)
+            .map(|leader| leader.client_endpoint.clone())
     }
 
     /// Returns whether the partition certainly has a leader.
-    pub fn has_leader(&self) -> bool {
+    pub fn has_confirmed_leader(&self) -> bool {
         has_elected_leader(self.0.node_id, &self.0.leadership.borrow()) && self.0.raft_group.has_live_leader()
     }
 
     /// Returns whether this node can serve the partition: it has a leader, and partition 0 has a complete replica here.
     /// A replica that has halted knows no leader.
     pub fn is_served(&self) -> bool {
-        self.has_leader() && (self.0.number != 0 || self.complete_replica().is_some())
+        self.has_confirmed_leader() && (self.0.number != 0 || self.usable_replica().is_some())
     }
 
     /// Waits until [`is_served`](Self::is_served). Returns false if the node stops first.
@@ -265,7 +270,7 @@ impl Partition {
     /// Waits for the dispatcher. Fails if another node leads.
     pub async fn wait_for_dispatcher(&self) -> Result<dispatch::DispatcherHandle, Error> {
         let mut handle = self.0.dispatcher.subscribe();
-        let mut leadership = self.0.raft_group.leadership();
+        let mut leadership = self.0.raft_group.watch_leadership();
         loop {
             let current = handle.borrow_and_update().clone();
             if let Some(handle) = current {
@@ -333,7 +338,7 @@ impl Partition {
     /// Returns the nodes whose clocks count: the voters of the partition, and all other members that respond. So two
     /// wrong clocks in a large cluster cannot move the time of a partition with three voters, and a partition that has
     /// a majority keeps its time however many other nodes are down.
-    fn clock_voters(&self) -> Vec<u64> {
+    fn nodes_whose_clocks_count(&self) -> Vec<u64> {
         let replicas = self.0.raft_group.status().replicas;
         let mut nodes = self.0.responding_members.lock().clone();
         nodes.extend(replicas.iter().filter(|replica| replica.is_voter).map(|replica| replica.node));
@@ -347,7 +352,7 @@ impl Partition {
         // Keep it for the next term too, which checks its clock against the latest samples when it starts.
         self.0.clock_samples.lock().insert(node, sample);
         if let Some(clock) = self.leader_clock() {
-            clock.set_voters(self.clock_voters());
+            clock.set_voters(self.nodes_whose_clocks_count());
             clock.record_sample(node, sample);
             // The partition's time may be held, for example after a clock jump. Reading the clock decides that again,
             // with the new sample.
@@ -363,7 +368,7 @@ impl Partition {
 
     /// Returns the feature level of an entry that is proposed now. It is at least that of the previous release.
     pub fn feature_level_for_writes(&self) -> u32 {
-        let term = self.0.raft_group.leadership().borrow().term;
+        let term = self.0.raft_group.watch_leadership().borrow().term;
         self.0.common_feature_level.in_term(term).max(self.0.published_state.watch_progress().borrow().feature_level)
     }
 
@@ -373,7 +378,7 @@ impl Partition {
     }
 
     /// Returns the current time for estimates. A follower's clock may be wrong, so no state may depend on it.
-    pub fn estimated_time(&self) -> Timestamp {
+    pub fn current_time_for_estimates(&self) -> Timestamp {
         if self.is_leader() {
             self.leader_time_or_watermark()
         } else {

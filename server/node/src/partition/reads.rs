@@ -6,12 +6,12 @@ use std::time::Duration;
 use scheduler::lane::TopicId;
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
-use scheduler::wheel::forecast::{Grid, PartitionForecast};
+use scheduler::wheel::forecast::{ForecastGrid, PartitionForecast};
 
 use super::{Partition, Replica};
 use crate::deadline::{InterruptibleRows, run_blocking};
 use crate::error::Error;
-use crate::replica::machine::RaftRows;
+use crate::replica::machine::StoreReadAdapter;
 
 impl Partition {
     /// Reads rows linearizably: the read sees every acknowledged write. Fails if this node does not lead, cannot reach
@@ -24,13 +24,13 @@ impl Partition {
         self.require_local_replica()?.read_local(read)
     }
 
-    /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::point_read_local`].
-    pub async fn point_read_linearizable<T>(
+    /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::small_read_local`].
+    pub async fn small_read_linearizable<T>(
         &self,
         read: impl Fn(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
         self.read_barrier().await?;
-        self.require_local_replica()?.point_read_local(read)
+        self.require_local_replica()?.small_read_local(read)
     }
 
     /// Waits until every write acknowledged so far is readable on this node. Fails unless this node leads.
@@ -46,13 +46,14 @@ impl Replica {
         self.read_snapshot(&self.snapshot()?, read)
     }
 
-    /// Like [`read_local`](Self::read_local), for the snapshot that [`with_wheel`](Self::with_wheel) has returned.
+    /// Like [`read_local`](Self::read_local), for the snapshot that
+    /// [`read_wheel_with_snapshot`](Self::read_wheel_with_snapshot) has returned.
     pub fn read_snapshot<T>(
         &self,
         snapshot: &raft::Snapshot,
         read: impl FnOnce(&dyn Read) -> Result<T, StoreError>,
     ) -> Result<T, Error> {
-        let rows = RaftRows(snapshot);
+        let rows = StoreReadAdapter(snapshot);
         let rows = InterruptibleRows::new(&rows);
         run_blocking(|| read(&rows)).map_err(|error| match rows.is_interrupted() {
             true => Error::OutcomeUnknown { reason: error.0 },
@@ -64,11 +65,11 @@ impl Replica {
     ///
     /// Most rows are in memory, and reading them costs less than moving this thread's tasks to another thread. So
     /// `read` first runs on memory only, and runs again as a blocking read if a row was not there.
-    pub fn point_read_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
+    pub fn small_read_local<T>(&self, read: impl Fn(&dyn Read) -> Result<T, StoreError>) -> Result<T, Error> {
         let rows = self.snapshot()?;
-        let in_memory = rows.in_memory();
-        let result = read(&RaftRows(&in_memory));
-        let result = if in_memory.needed_disk() { run_blocking(|| read(&RaftRows(&rows))) } else { result };
+        let in_memory = rows.memory_only_view();
+        let result = read(&StoreReadAdapter(&in_memory));
+        let result = if in_memory.needed_disk() { run_blocking(|| read(&StoreReadAdapter(&rows))) } else { result };
         result.map_err(|error| self.halt_after_read_error(&error))
     }
 
@@ -88,14 +89,14 @@ impl Replica {
     /// ids, and the matching snapshot of the rows. Fails if the partition is not open on this node.
     pub async fn forecast(
         &self,
-        grid: Grid,
+        grid: ForecastGrid,
         topic: Option<TopicId>,
     ) -> Result<(PartitionForecast, Arc<Vec<Topic>>, raft::Snapshot), Error> {
-        self.with_wheel(|wheel| wheel.forecast(grid, topic)).await
+        self.read_wheel_with_snapshot(|wheel| wheel.forecast(grid, topic)).await
     }
 
     /// Reads the wheel, and returns the topics and rows of the same point of the log.
-    pub async fn with_wheel<T>(
+    pub async fn read_wheel_with_snapshot<T>(
         &self,
         read: impl Fn(&scheduler::wheel::Wheel) -> T,
     ) -> Result<(T, Arc<Vec<Topic>>, raft::Snapshot), Error> {
@@ -103,7 +104,7 @@ impl Replica {
         loop {
             progress.mark_unchanged();
             let store = self.raft_group().store().ok_or_else(|| self.not_open_error())?;
-            if let Some(result) = self.published_state().with_wheel(&store, &read) {
+            if let Some(result) = self.published_state().read_wheel_with_snapshot(&store, &read) {
                 return Ok(result);
             }
             // Entries are being applied, and will be published soon.
@@ -120,7 +121,9 @@ impl Replica {
 pub fn convert_read_error(partition: u32, error: raft::ReadError) -> Error {
     use raft::ReadError;
     match error {
-        ReadError::NotLeader { leader } => Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) },
+        ReadError::NotLeader { leader } => {
+            Error::NotLeader { partition, leader: leader.map(|leader| leader.client_endpoint) }
+        }
         ReadError::NoQuorum => Error::NoQuorum { partition, reason: "no majority of replicas can be reached".into() },
         ReadError::Unavailable { reason } => Error::NoQuorum { partition, reason },
         ReadError::ShuttingDown => Error::ShuttingDown,

@@ -32,7 +32,7 @@ impl Partition {
     /// Follows the partition's leadership until the node stops, and leads whenever this node is elected.
     pub async fn run(self, find_missed_pauses: Box<FindMissedPauses>) {
         let find_missed = Arc::<FindMissedPauses>::from(find_missed_pauses);
-        let mut leadership = self.0.raft_group.leadership();
+        let mut leadership = self.0.raft_group.watch_leadership();
         loop {
             let current = leadership.borrow_and_update().clone();
             crate::metrics::increment(crate::metrics::LEADER_CHANGES);
@@ -93,7 +93,7 @@ impl Partition {
     /// Closes the sessions of an ended term, with the address of the new leader. They stay open during the election,
     /// but receive no deliveries.
     async fn close_executor_sessions(self, dispatcher_thread: dispatch::DispatcherThread) {
-        let mut leadership = self.0.raft_group.leadership();
+        let mut leadership = self.0.raft_group.watch_leadership();
         let leader_known = leadership.wait_for(|current| has_elected_leader(self.0.node_id, current));
         let _ = tokio::time::timeout(NEW_LEADER_WAIT_MAX, leader_known).await;
         dispatcher_thread.stop(self.leader_endpoint());
@@ -143,8 +143,12 @@ impl Partition {
                 std::panic::resume_unwind(panic);
             }
         };
-        let dispatch_term =
-            scheduler::dispatcher::Term { epoch: meta_row.epoch, term, first_index, watermark: meta_row.watermark() };
+        let dispatch_term = scheduler::dispatcher::TermStart {
+            epoch: meta_row.epoch,
+            term,
+            first_index,
+            watermark_at_start: meta_row.watermark(),
+        };
         let dispatch = async {
             self.run_dispatcher(dispatch_term, &clock, dispatcher_thread).await;
             // End the term: a second dispatcher in it would reuse fencing tokens.
@@ -178,8 +182,8 @@ impl Partition {
 
     /// Starts the clock of a term. `watermark` is the newest time in the log.
     async fn start_clock(&self, watermark: Timestamp) -> Arc<LeaderClock> {
-        let voters = self.clock_voters();
-        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), watermark, voters));
+        let clock_nodes = self.nodes_whose_clocks_count();
+        let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), watermark, clock_nodes));
         for (node, sample) in self.0.clock_samples.lock().iter() {
             clock.record_sample(*node, *sample);
         }
@@ -197,7 +201,7 @@ impl Partition {
     /// Starts the dispatcher, and returns if it fails. The caller keeps its thread, to stop it after the term.
     async fn run_dispatcher(
         &self,
-        term: scheduler::dispatcher::Term,
+        term: scheduler::dispatcher::TermStart,
         clock: &Arc<LeaderClock>,
         dispatcher_thread: &mut Option<dispatch::DispatcherThread>,
     ) {
@@ -244,7 +248,7 @@ impl Partition {
     async fn step_down(&self, term: u64) {
         loop {
             if !self.try_transfer_leadership().await
-                && let Err(error) = self.0.raft_group.end_term(term).await
+                && let Err(error) = self.0.raft_group.end_term_by_restart(term).await
             {
                 tracing::warn!(partition = self.0.number, term, %error, "cannot end the term");
             }

@@ -3,7 +3,7 @@
 use proto::v1;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::read::TriggerView;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::time::Delay;
 
 use super::Partition;
@@ -17,11 +17,11 @@ use crate::wire::{
 /// reports, are unset, because the rows do not record deliveries.
 pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger {
     // A dead letter that was dropped (discarded) has no content left.
-    let dropped = view.state == Outcome::DeadLettered && view.content.is_none();
+    let dropped = view.state == TriggerStatus::DeadLettered && view.content.is_none();
     let content = view.content.unwrap_or_default();
     // `content.progress` is the history of attempts. A snooze is a postponement by the handler.
     let (snoozes, expired_leases) =
-        content.progress.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
+        content.attempt_history.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
     let mut unreadable = false;
     let mut decrypt = |stored| {
         partition
@@ -38,7 +38,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     let retry = content.retry.map(retry_policy_to_proto);
     let late =
         nonzero_duration(content.skip_when_later_ms).map(|later| v1::LatePolicy { skip_when_later_than: Some(later) });
-    let fired = view.receipt.fired.is_some() || !matches!(view.state, Outcome::Scheduled);
+    let fired = view.receipt.fired.is_some() || !matches!(view.state, TriggerStatus::Scheduled);
     v1::Trigger {
         namespace: view.namespace,
         id: view.id,
@@ -49,7 +49,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         unreadable,
         payload,
         labels: content.labels.into_iter().map(|label| (label.key, label.value)).collect(),
-        priority: priority_to_proto(view.class) as i32,
+        priority: priority_to_proto(view.first_attempt_class) as i32,
         retry,
         late,
         state: trigger_state_to_proto(view.state) as i32,
@@ -68,8 +68,10 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         // `former_parent` is the parent of a child that has ended.
         former_parent: Some(view.former_parent).filter(|id| !id.is_empty()),
         // Unlike its current generation, a parent's first one stays the same until it ends.
-        first_generation: links.children.is_some().then_some(links.first_generation),
-        children: links.children.map(|children| v1::Children { wait_for_dead_letters: children.wait_for_dead_letters }),
+        first_generation: links.parent_options.is_some().then_some(links.first_generation),
+        children: links
+            .parent_options
+            .map(|children| v1::Children { wait_for_dead_letters: children.wait_for_dead_letters }),
         concurrency: links.concurrency.map(|rule| v1::Concurrency {
             key: rule.key,
             limit: rule.limit,
@@ -80,7 +82,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
         blocked: view.blocked_by.map(|blocked| v1::Blocked {
             dependencies: blocked.dependencies,
             children: blocked.waits_for_children,
-            key_holders: blocked.key_holders,
+            key_holders: blocked.slot_holder_ids,
         }),
         child_counts: view.child_counts.map(child_counts_to_proto),
         dependencies,
@@ -117,7 +119,8 @@ impl Partition {
     /// Converts triggers for a client, and asks the dispatcher for `delivered` and `progress`. Without a dispatcher
     /// they are unset.
     pub async fn triggers_to_proto(&self, views: Vec<TriggerView>) -> Vec<v1::Trigger> {
-        let may_be_in_flight = |view: &TriggerView| matches!(view.state, Outcome::Fired | Outcome::Retrying);
+        let may_be_in_flight =
+            |view: &TriggerView| matches!(view.state, TriggerStatus::Fired | TriggerStatus::Retrying);
         let rows: Vec<_> =
             views.iter().filter(|view| may_be_in_flight(view)).map(|view| (view.lane, view.position)).collect();
         let fired: Vec<bool> = views.iter().map(may_be_in_flight).collect();
@@ -134,7 +137,7 @@ impl Partition {
         let Some(dispatcher) = self.dispatcher().filter(|_| !rows.is_empty()) else { return Vec::new() };
         // If the term has ended, no delivery is known to be in flight.
         dispatcher
-            .ask(self.0.number, |reply| dispatch::DispatchEvent::DeliveryStates { rows, reply })
+            .send_and_await_reply(self.0.number, |reply| dispatch::DispatchEvent::DeliveryStates { rows, reply })
             .await
             .unwrap_or_default()
     }

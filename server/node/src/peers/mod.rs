@@ -25,7 +25,7 @@ use leader::time_rules::ClockSample;
 use scheduler::time::Delay;
 use scheduler::upgrade::max_supported_level;
 
-use crate::cluster::protocol::{self, BuildLevel, ClockReport, PartitionCommand};
+use crate::cluster::protocol::{self, ClockReport, MaxSupportedLevel, PartitionCommand};
 use crate::health::report::HealthReport;
 use crate::node::{Node, WeakNode};
 use settings_sync::SettingsChange;
@@ -48,18 +48,24 @@ impl raft::CallHandler for PeerRequestHandler {
         let node = &self.node.upgrade().ok_or("this node is stopping")?;
         let request = &request[..];
         let quotas = &node.cluster().quotas;
-        protocol::CLOCK
+        protocol::GET_CLOCK
             .answer_if_matches(request, |()| Ok(clock_report(node)))
             .or_else(|| {
                 protocol::FITNESS_PROBE.answer_if_matches(request, |body| Ok(probes::answer_probe(node, from, body)))
             })
-            .or_else(|| protocol::WARNINGS.answer_if_matches(request, |()| node.cluster().reports.own_report()))
-            .or_else(|| protocol::FEATURE_LEVEL.answer_if_matches(request, |()| Ok(BuildLevel(max_supported_level()))))
             .or_else(|| {
-                protocol::APPLIED_INDEXES.answer_if_matches(request, |()| Ok(read_index::report_applied_indexes(node)))
+                protocol::GET_WARNINGS.answer_if_matches(request, |()| node.cluster().warning_reports.own_report())
             })
-            .or_else(|| protocol::HEALTH.answer_if_matches(request, |()| Ok(HealthReport::collect(node))))
-            .or_else(|| protocol::BOOTSTRAP_OPTIONS.answer_if_matches(request, |()| Ok(node.config().into())))
+            .or_else(|| {
+                protocol::GET_FEATURE_LEVEL
+                    .answer_if_matches(request, |()| Ok(MaxSupportedLevel(max_supported_level())))
+            })
+            .or_else(|| {
+                protocol::GET_APPLIED_INDEXES
+                    .answer_if_matches(request, |()| Ok(read_index::report_applied_indexes(node)))
+            })
+            .or_else(|| protocol::GET_HEALTH.answer_if_matches(request, |()| Ok(HealthReport::collect(node))))
+            .or_else(|| protocol::GET_BOOTSTRAP_OPTIONS.answer_if_matches(request, |()| Ok(node.config().into())))
             .or_else(|| {
                 protocol::SET_TOPIC
                     .answer_if_matches(request, |body| propose_settings(node, body, SettingsChange::Topic))
@@ -144,7 +150,7 @@ async fn poll_clock(node: Node, member: raft::Member) {
     let clock = node.clock();
     let partitions = node.partitions();
     let sent_at = clock.monotonic_time();
-    let Ok(report) = protocol::CLOCK.ask(node.raft(), member.node, &(), ROUND_TRIP_MAX).await else {
+    let Ok(report) = protocol::GET_CLOCK.ask(node.raft(), member.node, &(), ROUND_TRIP_MAX).await else {
         return;
     };
     let round_trip = clock.monotonic_time().saturating_sub(sent_at);

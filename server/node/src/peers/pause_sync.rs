@@ -11,17 +11,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, join_all};
-use scheduler::command::{Kind, SetPause, SetTopic};
+use scheduler::command::{CommandKind, SetPause, SetTopic};
 use scheduler::read;
 use scheduler::record::default_topic_settings;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::pauses::KnownPauses;
 use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 const COMPARE_EVERY: Duration = Duration::from_secs(2);
 /// The age at which a new leader does not rely on the last comparison.
@@ -31,21 +31,22 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<StorePauseQuery>();
-    node.queries().serve_node_query::<NewestPausesQuery>((node.cluster().pauses.clone(), node.partitions().to_vec()));
+    node.queries().register::<StorePauseQuery>();
+    node.queries()
+        .register_node_query::<NewestPausesQuery>((node.cluster().known_pauses.clone(), node.partitions().to_vec()));
 }
 
 /// Keeps this node and the partitions that it leads up to date, until dropped.
 pub(crate) async fn run(node: Node) {
     loop {
-        compare_with_peers(&node, QUERY_TIMEOUT).await;
+        learn_newest_from_peers(&node, QUERY_TIMEOUT).await;
         // Without the timeout, a leader that has lost its majority would wait for its proposal until its term ends.
         let _ = tokio::time::timeout(
             COMPARE_EVERY,
             join_all(node.led_replicas().iter().map(|replica| store_known_pauses(&node, replica))),
         )
         .await;
-        sleep_until_aligned_tick(COMPARE_EVERY).await;
+        sleep_until_process_wide_tick(COMPARE_EVERY).await;
     }
 }
 
@@ -55,33 +56,35 @@ pub(crate) fn find_missed_pauses(
     node: &Node,
     partition: &Partition,
     is_new_term: bool,
-) -> Option<BoxFuture<'static, Vec<Kind>>> {
-    if !is_new_term && node.cluster().pauses.recent_freeze_detected_at().is_none() {
+) -> Option<BoxFuture<'static, Vec<CommandKind>>> {
+    if !is_new_term && node.cluster().known_pauses.recent_freeze_detected_at().is_none() {
         return None;
     }
     let node = node.clone();
     let partition = partition.clone();
     Some(Box::pin(async move {
-        let known = &node.cluster().pauses;
+        let known = &node.cluster().known_pauses;
         if known.compared_with_majority_at().is_none_or(|at| at.elapsed() >= COMPARISON_AGE_MAX) {
-            compare_with_peers(&node, QUERY_TIMEOUT).await;
+            learn_newest_from_peers(&node, QUERY_TIMEOUT).await;
         }
         // The first requests after a freeze fail, because the other nodes have closed their connections.
         while known.recent_freeze_detected_at() > known.compared_with_majority_at() {
             tokio::time::sleep(RETRY_INTERVAL).await;
-            compare_with_peers(&node, QUERY_TIMEOUT).await;
+            learn_newest_from_peers(&node, QUERY_TIMEOUT).await;
         }
         let Some(replica) = partition.local_replica() else { return Vec::new() };
         let stored = KnownPauses::from_replica(&replica);
-        let pauses =
-            known.all().into_iter().filter(|newest| newest.pause.is_some() && !stored.has_same_or_newer(newest));
+        let pauses = known
+            .newest_pauses_and_resumes()
+            .into_iter()
+            .filter(|newest| newest.pause.is_some() && !stored.has_same_or_newer(newest));
         pauses.filter_map(|pause| pause_command(&replica, pause).ok()).collect()
     }))
 }
 
 /// Learns the newest pauses and resumes from this node's replicas, and from the members that respond in time.
-pub async fn compare_with_peers(node: &Node, timeout: Duration) {
-    let pauses = &node.cluster().pauses;
+pub async fn learn_newest_from_peers(node: &Node, timeout: Duration) {
+    let pauses = &node.cluster().known_pauses;
     let began = pauses.begin_comparison();
     merge_from_local_replicas(pauses, node.partitions());
     let members = node.raft().members();
@@ -104,22 +107,22 @@ pub async fn compare_with_peers(node: &Node, timeout: Duration) {
 /// Sends a pause or resume to the leader of a partition, until the leader has stored it or a newer one.
 pub async fn send_until_stored(node: &Node, partition: &Partition, pause: &SetPause) {
     let query = StorePauseQuery { pause: pause.clone() };
-    while !node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
+    while !node.query_partition(partition, &query, CallContext::with_timeout(QUERY_TIMEOUT)).await.unwrap_or(false) {
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
-    node.cluster().pauses.merge([query.pause]);
+    node.cluster().known_pauses.merge([query.pause]);
 }
 
 fn merge_from_local_replicas(pauses: &KnownPauses, partitions: &[Partition]) {
     partitions
         .iter()
         .filter_map(Partition::local_replica)
-        .for_each(|replica| pauses.merge(KnownPauses::from_replica(&replica).all()));
+        .for_each(|replica| pauses.merge(KnownPauses::from_replica(&replica).newest_pauses_and_resumes()));
 }
 
 /// Stores the known pauses and resumes that a partition of this leader lacks.
 async fn store_known_pauses(node: &Node, replica: &Replica) {
-    let mut known = node.cluster().pauses.all();
+    let mut known = node.cluster().known_pauses.newest_pauses_and_resumes();
     let stored = KnownPauses::from_replica(replica);
     // The deletion of a topic looks like a resume. Storing that resume must not create the topic again.
     known.retain(|newest| {
@@ -128,7 +131,7 @@ async fn store_known_pauses(node: &Node, replica: &Replica) {
     // A resume must not overtake the settings that preceded it, such as a lower rate. So if this partition lacks some
     // settings, leave the resume to the leader of partition 0, which sends it with them.
     if let Some(settings_replica) =
-        node.partitions()[0].local_replica().filter(|settings_replica| settings_replica.has_leader())
+        node.partitions()[0].local_replica().filter(|settings_replica| settings_replica.has_confirmed_leader())
     {
         let is_behind =
             |resume: &SetPause| settings_version_in(replica, resume) < settings_version_in(&settings_replica, resume);
@@ -141,15 +144,15 @@ async fn store_known_pauses(node: &Node, replica: &Replica) {
 
 /// Returns whether a pause or resume is for a namespace, or for a topic that exists in the partition.
 fn pause_target_exists(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> bool {
-    let find = || replica.point_read_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
+    let find = || replica.small_read_local(|rows| read::find_topic(rows, namespace, topic)).ok().flatten();
     topic.is_empty() || find().is_some_and(|stored_topic| !stored_topic.deleted)
 }
 
 /// Returns the version of the settings that a pause or resume belongs to. It is 0 if the replica cannot be read.
 fn settings_version_in(replica: &Replica, SetPause { namespace, topic, .. }: &SetPause) -> u64 {
-    let version = replica.point_read_local(|rows| match topic.as_str() {
+    let version = replica.small_read_local(|rows| match topic.as_str() {
         "" => Ok(read::namespace(rows, namespace)?.version),
-        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.version)),
+        _ => Ok(read::find_topic(rows, namespace, topic)?.map_or(0, |stored_topic| stored_topic.settings_version)),
     });
     version.unwrap_or(0)
 }
@@ -169,42 +172,46 @@ async fn store_missing(replica: &Replica, mut wanted: Vec<SetPause>) -> Result<(
 }
 
 /// Returns the newest pause or resume that this node knows of, of a topic or else of the namespace if `topic` is empty.
-pub fn newest_pause(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
+pub fn newest_pause_or_resume(node: &Node, namespace: &str, topic: &str) -> Result<SetPause, Error> {
     // This is the local replica of partition 0.
     let settings_replica = node.settings_replica()?;
     if topic.is_empty() {
-        let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, namespace))?;
-        node.cluster().pauses.apply_newer_to_namespace(&mut row);
+        let mut row = settings_replica.small_read_local(|rows| read::namespace(rows, namespace))?;
+        node.cluster().known_pauses.apply_newer_to_namespace(&mut row);
         return Ok(row.to_pause_command());
     }
-    let stored = settings_replica.point_read_local(|rows| read::find_topic(rows, namespace, topic))?;
+    let stored = settings_replica.small_read_local(|rows| read::find_topic(rows, namespace, topic))?;
     let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
-    node.cluster().pauses.apply_newer_to_topic(namespace, topic, &mut settings);
+    node.cluster().known_pauses.apply_newer_to_topic(namespace, topic, &mut settings);
     Ok(SetPause::of_topic(namespace, topic, &settings))
 }
 
-fn pause_command(replica: &Replica, pause: SetPause) -> Result<Kind, Error> {
-    if replica.number() == 0 { next_settings_version(replica, &pause) } else { Ok(Kind::SetPause(pause)) }
+fn pause_command(replica: &Replica, pause: SetPause) -> Result<CommandKind, Error> {
+    if replica.number() == 0 {
+        command_for_next_settings_version(replica, &pause)
+    } else {
+        Ok(CommandKind::SetPause(pause))
+    }
 }
 
 /// Returns the command that stores the next version of the settings in partition 0, with this pause or resume. If a
 /// concurrent change takes that version, the command has no effect, and is proposed again later.
-fn next_settings_version(settings_replica: &Replica, pause: &SetPause) -> Result<Kind, Error> {
+fn command_for_next_settings_version(settings_replica: &Replica, pause: &SetPause) -> Result<CommandKind, Error> {
     let namespace = pause.namespace.clone();
     let topic = pause.topic.clone();
     if topic.is_empty() {
-        let mut row = settings_replica.point_read_local(|rows| read::namespace(rows, &namespace))?;
+        let mut row = settings_replica.small_read_local(|rows| read::namespace(rows, &namespace))?;
         row.apply_pause_if_newer(pause);
         row.version += 1;
-        return Ok(Kind::SetNamespace(row));
+        return Ok(CommandKind::SetNamespace(row));
     }
-    let (version, stored) = settings_replica.point_read_local(|rows| {
+    let (version, stored) = settings_replica.small_read_local(|rows| {
         let stored = read::find_topic(rows, &namespace, &topic)?;
         Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
     })?;
     let mut settings = stored.map_or_else(default_topic_settings, |stored| stored.settings);
     pause.apply_if_newer(&mut settings);
-    Ok(Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
+    Ok(CommandKind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
 }
 
 /// Asks a leader to store a pause or resume. The response is true if the partition now has it, or a newer one.
@@ -247,6 +254,8 @@ impl NodeQuery for NewestPausesQuery {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<NewestPauses, Error> {
         let (pauses, partitions) = &*state;
         merge_from_local_replicas(pauses, partitions);
-        Ok(NewestPauses { pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.all() } })
+        Ok(NewestPauses {
+            pauses: if pauses.digest() == self.digest { Vec::new() } else { pauses.newest_pauses_and_resumes() },
+        })
     }
 }

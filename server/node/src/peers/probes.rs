@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft::CallError;
-use raft::fitness::{LocalState, PROBE_ROUNDS_MAX, Port, Report};
+use raft::fitness::{LocalState, PROBE_TIMEOUT_ROUNDS_MAX, Port, Report};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -23,29 +23,29 @@ pub async fn run(node: Node) {
 
 async fn run_rounds(node: Node, handler_runtime: Handle) {
     let raft = node.raft();
-    let interval = raft.timing().round_trip_max();
-    let timeout = interval * PROBE_ROUNDS_MAX;
+    let interval = raft.timing().tolerable_round_trip_max();
+    let timeout = interval * PROBE_TIMEOUT_ROUNDS_MAX;
     let task_delay = watch::Sender::new(Duration::ZERO);
     let mut probes = JoinSet::new();
     loop {
         let members = raft.members();
         let latest_delay = *task_delay.borrow();
-        let round = node.fitness().end_probe_round(&LocalState {
+        let next_round = node.fitness().end_probe_round(&LocalState {
             members: members.iter().map(|member| member.node).collect(),
-            write_latency: raft.write_latency(),
+            write_latency: raft.log_write_latency(),
             task_delay: latest_delay,
             has_wrong_clock: node.compare_clocks().nodes_with_wrong_clock.contains(&raft.id()),
             // If the partitions have replicas on only some nodes, one may keep its leader while most nodes are down.
-            can_serve_in_minority: raft.has_partial_placement()
+            can_serve_in_minority: raft.not_all_members_vote_everywhere()
                 && raft.groups().iter().any(raft::Group::has_live_leader),
         });
         // Candidacy is whether this node is fit to become a leader.
-        raft.set_candidacy(node.fitness().monitor().candidacy());
+        raft.set_willingness_to_lead(node.fitness().monitor().willingness_to_lead());
         // To save work, a node that has nothing to report probes only in every second round.
-        let skips_probes = node.fitness().monitor().skips_probes();
+        let skips_probes = node.fitness().monitor().skips_probes_this_round();
         for member in members.into_iter().filter(|member| member.node != raft.id() && !skips_probes) {
-            probes.spawn(probe_peer_port(node.clone(), member.node, round, timeout));
-            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, round, timeout), &handler_runtime);
+            probes.spawn(probe_peer_port(node.clone(), member.node, next_round, timeout));
+            probes.spawn_on(forwarding::probe_client_port(node.clone(), member, next_round, timeout), &handler_runtime);
         }
         let round_end = Instant::now() + interval;
         tokio::time::sleep_until(round_end).await;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::protocol::{self, AppliedIndexes};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
@@ -22,8 +22,8 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 ///
 /// If a leader does not respond in time, its partitions are read in their local state. So lists work without a
 /// majority.
-pub async fn wait_for_acknowledged_writes(node: &Node, call: Call) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
+pub async fn wait_for_acknowledged_writes(node: &Node, call: CallContext) {
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
     let remote_leaders: BTreeSet<u64> =
         replicas.iter().filter_map(|replica| replica.leader()).filter(|leader| *leader != node.raft().id()).collect();
     let as_follower = join_all(remote_leaders.into_iter().map(|leader| catch_up_with(node, leader, &replicas)));
@@ -45,7 +45,7 @@ pub(super) fn report_applied_indexes(node: &Node) -> AppliedIndexes {
 ///
 /// That is enough: a leader applies a change before it acknowledges it, and every applied entry is committed.
 async fn catch_up_with(node: &Node, leader: u64, replicas: &[Replica]) {
-    let Ok(indexes) = protocol::APPLIED_INDEXES.ask(node.raft(), leader, &(), WAIT_MAX).await else { return };
+    let Ok(indexes) = protocol::GET_APPLIED_INDEXES.ask(node.raft(), leader, &(), WAIT_MAX).await else { return };
     for replica in replicas {
         if let Some(index) = indexes.0.get(replica.number() as usize) {
             let _ = replica.raft_group().watch_applied_index().wait_for(|applied| applied >= index).await;

@@ -2,15 +2,15 @@
 
 use domain::series::{self, State};
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::node::Node;
 use crate::partition::Replica;
 
 /// Returns the revision of a series, or `None` if it does not exist.
-pub async fn find(node: &Node, namespace: &str, id: &str, call: Call) -> Result<Option<SeriesRevision>, Error> {
-    let query = RevisionQuery { namespace: namespace.to_owned(), id: id.to_owned() };
+pub async fn find(node: &Node, namespace: &str, id: &str, call: CallContext) -> Result<Option<SeriesRevision>, Error> {
+    let query = SeriesRevisionQuery { namespace: namespace.to_owned(), id: id.to_owned() };
     Ok(node.query_partition(node.partition_of(namespace, id), &query, call).await?.revision)
 }
 
@@ -24,7 +24,7 @@ pub struct SeriesRevision {
 
 /// Asks for the revision of a series.
 #[derive(prost::Message)]
-pub struct RevisionQuery {
+pub struct SeriesRevisionQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -37,7 +37,7 @@ pub struct RevisionResponse {
     revision: Option<SeriesRevision>,
 }
 
-impl Query for RevisionQuery {
+impl Query for SeriesRevisionQuery {
     const NAME: &'static str = "series.revision";
     const LEADER_ONLY: bool = true;
     type Response = RevisionResponse;
@@ -45,8 +45,10 @@ impl Query for RevisionQuery {
     async fn run(&self, replica: &Replica) -> Result<RevisionResponse, Error> {
         let stored = replica.read_local(|rows| series::get(rows, &self.namespace, &self.id))?;
         Ok(RevisionResponse {
-            revision: stored
-                .map(|series| SeriesRevision { number: series.revision, is_paused: series.state() == State::Paused }),
+            revision: stored.map(|series| SeriesRevision {
+                number: series.dates_revision,
+                is_paused: series.state() == State::Paused,
+            }),
         })
     }
 }

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
-use scheduler::command::{DeleteTopic, Kind, SetNamespace, SetTopic};
+use scheduler::command::{CommandKind, DeleteTopic, SetNamespace, SetTopic};
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Refusal;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::protocol::{PartitionCommand, SET_NAMESPACE, SET_TOPIC};
 use crate::cluster::queries::Query;
 use crate::error::Error;
 use crate::leadership::proposer::PendingReply;
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
-use crate::time::clock::sleep_until_aligned_tick;
+use crate::time::clock::sleep_until_process_wide_tick;
 
 /// How often a change is sent again to a partition that has not applied it.
 const RESEND_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,7 +36,9 @@ pub enum SettingsChange {
 }
 
 impl From<Topic> for SettingsChange {
-    fn from(Topic { namespace, name: topic, version, settings, deleted, .. }: Topic) -> SettingsChange {
+    fn from(
+        Topic { namespace, name: topic, settings_version: version, settings, deleted, .. }: Topic,
+    ) -> SettingsChange {
         match deleted {
             true => {
                 SettingsChange::Deletion(DeleteTopic { namespace, topic, version, pause_stamp: settings.pause_stamp })
@@ -57,9 +59,9 @@ impl SettingsChange {
     /// operators must be able to pause then.
     pub fn propose(self, partition: &Partition) -> Result<PendingReply, Error> {
         partition.proposer().propose_internal(match self {
-            SettingsChange::Topic(command) => Kind::SetTopic(command),
-            SettingsChange::Namespace(command) => Kind::SetNamespace(command),
-            SettingsChange::Deletion(command) => Kind::DeleteTopic(command),
+            SettingsChange::Topic(command) => CommandKind::SetTopic(command),
+            SettingsChange::Namespace(command) => CommandKind::SetNamespace(command),
+            SettingsChange::Deletion(command) => CommandKind::DeleteTopic(command),
         })
     }
 
@@ -82,7 +84,7 @@ impl SettingsChange {
 
     /// Waits until a partition has applied the change.
     async fn wait_until_applied(&self, node: &Node, partition: &Partition) {
-        let mut progress = partition.complete_replica().map(|replica| replica.published_state().watch_progress());
+        let mut progress = partition.usable_replica().map(|replica| replica.published_state().watch_progress());
         while !self.is_applied(node, partition).await {
             match &mut progress {
                 // This cannot fail, because the sender lives as long as the partition.
@@ -96,7 +98,11 @@ impl SettingsChange {
     async fn send_to_leader(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
         if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
-            *settings = crate::cluster::shares::even_share(settings, partition.number(), node.config().partition_count);
+            *settings = crate::cluster::shares::settings_with_even_share(
+                settings,
+                partition.number(),
+                node.config().partition_count,
+            );
         }
         if partition.is_leader() {
             if let Ok(pending) = change.propose(partition) {
@@ -117,7 +123,7 @@ impl SettingsChange {
             }
             SettingsChange::Deletion(command) => {
                 let _ = node
-                    .query_partition(partition, &DeleteTopicQuery { command }, Call::with_timeout(QUERY_TIMEOUT))
+                    .query_partition(partition, &DeleteTopicQuery { command }, CallContext::with_timeout(QUERY_TIMEOUT))
                     .await;
                 return;
             }
@@ -129,7 +135,7 @@ impl SettingsChange {
 
     async fn is_applied(&self, node: &Node, partition: &Partition) -> bool {
         let query = SettingsVersionsQuery { namespace: Some(self.namespace().to_owned()) };
-        node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT))
+        node.query_partition(partition, &query, CallContext::with_timeout(QUERY_TIMEOUT))
             .await
             .is_ok_and(|versions| self.is_covered_by(&versions))
     }
@@ -213,14 +219,14 @@ impl Query for SettingsVersionsQuery {
     async fn run(&self, replica: &Replica) -> Result<SettingsVersions, Error> {
         let mut versions = SettingsVersions::default();
         // A topic with version 0 still has the default settings.
-        for topic in replica.published_state().topics().iter().filter(|topic| topic.version > 0) {
+        for topic in replica.published_state().topics().iter().filter(|topic| topic.settings_version > 0) {
             if self.namespace.as_ref().is_none_or(|name| *name == topic.namespace) {
-                versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.version);
+                versions.topics.insert(topic_key(&topic.namespace, &topic.name), topic.settings_version);
             }
         }
         match &self.namespace {
             Some(name) => {
-                let stored = replica.point_read_local(|rows| read::namespace(rows, name))?;
+                let stored = replica.small_read_local(|rows| read::namespace(rows, name))?;
                 versions.namespaces.insert(name.clone(), stored.version);
             }
             None => {
@@ -241,11 +247,11 @@ pub(crate) async fn reconcile_periodically(node: Node) {
     // A hash of all versions when each partition was last found to be up to date.
     let mut synced_hash = vec![0; node.partitions().len()];
     loop {
-        sleep_until_aligned_tick(RECONCILE_EVERY).await;
+        sleep_until_process_wide_tick(RECONCILE_EVERY).await;
         let Some(settings_replica) = node.partitions().first().and_then(Partition::replica_if_leader) else { continue };
         let topics = settings_replica.published_state().topics();
         let mut changes: Vec<_> =
-            topics.iter().filter(|topic| topic.version > 0).cloned().map(SettingsChange::from).collect();
+            topics.iter().filter(|topic| topic.settings_version > 0).cloned().map(SettingsChange::from).collect();
         changes.extend(settings_replica.read_local(read::namespaces).into_iter().flatten().map(SettingsChange::from));
         let mut hasher = DefaultHasher::new();
         changes.iter().for_each(|change| change.version().hash(&mut hasher));
@@ -274,7 +280,7 @@ pub(crate) async fn reconcile_periodically(node: Node) {
 /// Sends a partition the changes that it lacks, in order. Returns whether it already had all of them.
 async fn send_missing_changes(node: &Node, partition: &Partition, changes: &[SettingsChange]) -> bool {
     let query = SettingsVersionsQuery { namespace: None };
-    let Ok(versions) = node.query_partition(partition, &query, Call::with_timeout(QUERY_TIMEOUT)).await else {
+    let Ok(versions) = node.query_partition(partition, &query, CallContext::with_timeout(QUERY_TIMEOUT)).await else {
         return false;
     };
     let mut had_all = true;

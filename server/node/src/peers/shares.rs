@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
-use scheduler::shares::{Assignment, Report};
+use scheduler::shares::{ShareAssignment, ShareReport};
 use scheduler::time::{Timestamp, Uptime};
 use tokio::time::Instant;
 
-use crate::cluster::protocol::{self, AssignmentBatch, ShareReportBatch};
-use crate::cluster::shares::has_limit;
+use crate::cluster::protocol::{self, ShareAssignmentBatch, ShareReportBatch};
+use crate::cluster::shares::has_concurrency_or_rate_limit;
 use crate::leadership::dispatch::{DispatchEvent, DispatcherHandle, ShareReports};
 use crate::node::Node;
 use crate::partition::{Partition, Replica};
@@ -48,7 +48,7 @@ async fn report_each_term(node: &Node, partition: &Partition) {
 
 /// Sends the reports of a dispatcher until its term ends.
 async fn report_during_term(node: &Node, partition: &Partition, dispatcher: &DispatcherHandle) {
-    let mut coordinator_leadership = node.partitions()[0].raft_group().leadership();
+    let mut coordinator_leadership = node.partitions()[0].raft_group().watch_leadership();
     let mut needs_all_reports = true;
     loop {
         // A new coordinator starts without reports, so it needs all of them again.
@@ -75,11 +75,13 @@ async fn report_during_term(node: &Node, partition: &Partition, dispatcher: &Dis
 
 /// Returns `all` reports of a dispatcher, or else waits for changed ones. Returns `None` if its term has ended.
 async fn fetch_reports(partition: &Partition, dispatcher: &DispatcherHandle, all: bool) -> Option<ShareReports> {
-    dispatcher.ask(partition.number(), |reply| DispatchEvent::ShareReports { all, reply }).await
+    dispatcher
+        .send_and_await_reply(partition.number(), |reply| DispatchEvent::ShareReports { wants_all_reports: all, reply })
+        .await
 }
 
 /// Returns whether the coordinator has received all the reports.
-async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>) -> bool {
+async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<ShareReport>) -> bool {
     if leader == node.raft().id() {
         return accept_reports(node, reports).is_ok();
     }
@@ -95,18 +97,18 @@ async fn send_reports(node: &Node, leader: u64, term: u64, reports: Vec<Report>)
 
 /// Accepts the reports of another node.
 pub(super) fn receive_reports(node: &Node, ShareReportBatch { reports, term }: ShareReportBatch) -> Result<(), String> {
-    if node.partitions()[0].raft_group().leadership().borrow().term < term {
+    if node.partitions()[0].raft_group().watch_leadership().borrow().term < term {
         return Err(format!("this node has not reached term {term} of partition 0"));
     }
     accept_reports(node, reports)
 }
 
-fn accept_reports(node: &Node, reports: Vec<Report>) -> Result<(), String> {
+fn accept_reports(node: &Node, reports: Vec<ShareReport>) -> Result<(), String> {
     let now = uptime(node);
-    let received = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
+    let received = node.cluster().share_coordination.with_coordinator_if_leader(node.partitions(), |coordinator| {
         reports.into_iter().for_each(|report| coordinator.receive_report(now, report));
     });
-    node.cluster().shares.wake();
+    node.cluster().share_coordination.wake();
     received.ok_or_else(|| "this node does not lead partition 0".to_owned())
 }
 
@@ -125,7 +127,7 @@ async fn coordinate(node: &Node) {
             }
         };
         tokio::select! {
-            () = node.cluster().shares.wait_until_woken() => {}
+            () = node.cluster().share_coordination.wait_until_woken() => {}
             () = sleep_until_or_forever(resend_at) => {}
             () = next_wake => {}
         }
@@ -142,13 +144,14 @@ struct CoordinatorStatus {
 /// Sends the new assignments, or all unconfirmed ones. Returns `None` if this node does not lead partition 0.
 fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<CoordinatorStatus> {
     let now = uptime(node);
-    let (assignments, status) = node.cluster().shares.with_coordinator(node.partitions(), |coordinator| {
-        let new_assignments = coordinator.plan(now);
-        let assignments = if resend_unconfirmed { coordinator.unconfirmed().collect() } else { new_assignments };
-        let has_unconfirmed_assignments = coordinator.unconfirmed().next().is_some();
-        (assignments, CoordinatorStatus { has_unconfirmed_assignments, next_wake_at: coordinator.next_wake() })
-    })?;
-    let mut by_leader: BTreeMap<u64, Vec<Assignment>> = BTreeMap::new();
+    let (assignments, status) =
+        node.cluster().share_coordination.with_coordinator_if_leader(node.partitions(), |coordinator| {
+            let new_assignments = coordinator.plan(now);
+            let assignments = if resend_unconfirmed { coordinator.unconfirmed().collect() } else { new_assignments };
+            let has_unconfirmed_assignments = coordinator.unconfirmed().next().is_some();
+            (assignments, CoordinatorStatus { has_unconfirmed_assignments, next_wake_at: coordinator.next_wake() })
+        })?;
+    let mut by_leader: BTreeMap<u64, Vec<ShareAssignment>> = BTreeMap::new();
     for assignment in assignments {
         if let Some(leader) = node.partitions()[assignment.partition as usize].leader() {
             by_leader.entry(leader).or_default().push(assignment);
@@ -161,7 +164,7 @@ fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<Coordinator
         }
         for assignments in assignments.chunks(BATCH_ITEMS_MAX) {
             let raft = node.raft().clone();
-            let batch = AssignmentBatch { assignments: assignments.to_vec() };
+            let batch = ShareAssignmentBatch { assignments: assignments.to_vec() };
             // Only a report confirms an assignment, so the response does not matter.
             tokio::spawn(async move { protocol::SHARE_ASSIGNMENTS.ask(&raft, leader, &batch, REQUEST_TIMEOUT).await });
         }
@@ -169,7 +172,7 @@ fn send_assignments(node: &Node, resend_unconfirmed: bool) -> Option<Coordinator
     Some(status)
 }
 
-pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<Assignment>) {
+pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<ShareAssignment>) {
     assignments.sort_by_key(|assignment| assignment.partition);
     for assignments in assignments.chunk_by(|one, next| one.partition == next.partition) {
         let partition = node.partitions().get(assignments[0].partition as usize);
@@ -181,17 +184,17 @@ pub(super) fn accept_assignments(node: &Node, mut assignments: Vec<Assignment>) 
 
 /// For a virtual clock: brings the coordinator up to date with the `leaders` of all partitions, which run in this
 /// process. Returns `None` while shares are moving, and otherwise the times at which they may move next.
-pub async fn settle_for_virtual_clock(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
+pub async fn sync_and_get_move_times(node: &Node, leaders: &[Replica]) -> Option<Vec<Timestamp>> {
     let mut partition_reports = Vec::new();
     for partition in leaders {
         // Advancing the clock takes many steps, and most clusters have no limits.
-        if partition.published_state().topics().iter().any(has_limit) {
+        if partition.published_state().topics().iter().any(has_concurrency_or_rate_limit) {
             // `true` asks for all reports, instead of waiting for changed ones.
             partition_reports.push(fetch_reports(partition, &partition.dispatcher()?, true).await?);
         }
     }
     let mut wakes: Vec<Uptime> = partition_reports.iter().filter_map(|found| found.next_change).collect();
-    let reports: Vec<Report> = partition_reports.into_iter().flat_map(|found| found.reports).collect();
+    let reports: Vec<ShareReport> = partition_reports.into_iter().flat_map(|found| found.reports).collect();
     if reports.is_empty() {
         return Some(Vec::new());
     }

@@ -20,7 +20,7 @@ use scheduler::read;
 use scheduler::record::{Topic, is_built_in_topic};
 use tokio::time::Instant;
 
-use crate::call::Call;
+use crate::call::CallContext;
 use crate::cluster::queries::{NodeQuery, Query};
 use crate::error::Error;
 use crate::node::{Node, WeakNode};
@@ -40,8 +40,8 @@ const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<TopicPatterns>();
-    node.queries().serve_node_query::<TopicClaim>((node.downgrade(), Default::default()));
+    node.queries().register::<TopicPatternsQuery>();
+    node.queries().register_node_query::<TopicClaim>((node.downgrade(), Default::default()));
 }
 
 /// The topics of a call that its key may not create.
@@ -53,7 +53,11 @@ pub struct DeniedTopics {
 
 impl DeniedTopics {
     /// Claims the topics of these requests for the key of the call, in order.
-    pub async fn claim_topics(node: &Node, call: Call, requests: &[ScheduleRequest]) -> Result<DeniedTopics, Error> {
+    pub async fn claim_topics_for_api_key(
+        node: &Node,
+        call: CallContext,
+        requests: &[ScheduleRequest],
+    ) -> Result<DeniedTopics, Error> {
         let Some(scope) = node.api_keys().scope_if_topic_limited(call.api_key_id()) else {
             return Ok(DeniedTopics::default());
         };
@@ -77,8 +81,8 @@ impl DeniedTopics {
              existing topic, or {remedy}",
             self.api_key_id, request.topic
         );
-        let refusal = domain::Refusal::with_reason("TOO_MANY_TOPICS", text, [domain::Detail::text("max", max)]);
-        Err(Error::Domain { partition, refusal })
+        let refusal = domain::Refusal::from_public_reason("TOO_MANY_TOPICS", text, [domain::Detail::text("max", max)]);
+        Err(Error::BusinessRefused { partition, refusal })
     }
 }
 
@@ -89,7 +93,7 @@ pub struct TopicUsage {
     /// See [`TOTAL_TOPICS_MAX`].
     pub total: usize,
     /// The namespace that has more than half of them, if there is one.
-    pub main_namespace: Option<String>,
+    pub namespace_with_most_topics: Option<String>,
 }
 
 impl TopicUsage {
@@ -104,7 +108,7 @@ impl TopicUsage {
         let (active, total) = key_topics.active_and_total_counts();
         let main_namespace =
             count_by_namespace.into_iter().find(|(_, size)| size * 2 > total).map(|(name, _)| name.to_owned());
-        TopicUsage { active, total, main_namespace }
+        TopicUsage { active, total, namespace_with_most_topics: main_namespace }
     }
 }
 
@@ -118,10 +122,10 @@ fn distinct_names(requests: &[ScheduleRequest]) -> Vec<String> {
     let mut names = Vec::new();
     for ScheduleRequest { namespace, topic, .. } in requests {
         let validate = |v: &mut Violations| {
-            v.check_namespace("namespace", namespace.clone());
+            v.check_namespace_or_default("namespace", namespace.clone());
             v.check_topic("topic", topic);
         };
-        if seen.insert((namespace_or_default(namespace), topic)) && Violations::collect(validate).is_ok() {
+        if seen.insert((namespace_or_default(namespace), topic)) && Violations::run_checks(validate).is_ok() {
             names.push(qualified_name(namespace, topic));
         }
     }
@@ -130,8 +134,8 @@ fn distinct_names(requests: &[ScheduleRequest]) -> Vec<String> {
 
 async fn send_claim(
     node: &Node,
-    call: Call,
-    patterns: TopicPatterns,
+    call: CallContext,
+    patterns: TopicPatternsQuery,
     names: Vec<String>,
 ) -> Result<ClaimResult, Error> {
     let claim = TopicClaim { patterns, names };
@@ -152,14 +156,14 @@ async fn send_claim(
 }
 
 /// Returns the matching topics of each partition, or `None` for one that does not respond.
-async fn survey(node: &Node, patterns: &TopicPatterns) -> Vec<Option<MatchingTopics>> {
+async fn survey(node: &Node, patterns: &TopicPatternsQuery) -> Vec<Option<MatchingTopics>> {
     let mut requests = Vec::new();
     for partition in node.partitions() {
         requests.push(async move {
-            if !partition.has_leader() {
+            if !partition.has_confirmed_leader() {
                 return None;
             }
-            let answer = node.query_partition(partition, patterns, Call::with_timeout(SURVEY_TIMEOUT));
+            let answer = node.query_partition(partition, patterns, CallContext::with_timeout(SURVEY_TIMEOUT));
             tokio::time::timeout(SURVEY_TIMEOUT, answer).await.ok()?.ok()
         });
     }
@@ -191,7 +195,7 @@ enum TopicState {
 
 impl ApiKeyTopics {
     /// Returns whether the latest survey is recent enough for a claim that arrived at this time.
-    fn can_decide(&self, names: &[String], arrived_at: Instant) -> bool {
+    fn is_survey_fresh_for(&self, names: &[String], arrived_at: Instant) -> bool {
         let is_known = |name: &String| self.states.contains_key(name) || self.granted_until.contains_key(name);
         self.surveyed_at
             .is_some_and(|at| at > arrived_at || at + SURVEY_AGE_MAX > arrived_at && names.iter().all(is_known))
@@ -247,7 +251,7 @@ impl ApiKeyTopics {
 
 /// Asks a partition for the topics that the scope of a key matches.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, prost::Message)]
-struct TopicPatterns {
+struct TopicPatternsQuery {
     #[prost(string, repeated, tag = "1")]
     namespaces: Vec<String>,
     #[prost(string, repeated, tag = "2")]
@@ -268,13 +272,13 @@ struct MatchingTopics {
     exempt: Vec<String>,
 }
 
-impl From<KeyScope> for TopicPatterns {
-    fn from(KeyScope { namespaces, topics }: KeyScope) -> TopicPatterns {
-        TopicPatterns { namespaces, topics }
+impl From<KeyScope> for TopicPatternsQuery {
+    fn from(KeyScope { namespaces, topics }: KeyScope) -> TopicPatternsQuery {
+        TopicPatternsQuery { namespaces, topics }
     }
 }
 
-impl Query for TopicPatterns {
+impl Query for TopicPatternsQuery {
     const NAME: &'static str = "topics.matching";
     /// A follower may not have seen a cancellation that the caller has just made.
     const LEADER_ONLY: bool = true;
@@ -308,7 +312,7 @@ impl Query for TopicPatterns {
 #[derive(Clone, prost::Message)]
 struct TopicClaim {
     #[prost(message, required, tag = "1")]
-    patterns: TopicPatterns,
+    patterns: TopicPatternsQuery,
     #[prost(string, repeated, tag = "2")]
     names: Vec<String>,
 }
@@ -325,7 +329,7 @@ struct ClaimResult {
 
 /// The topics of all keys. The lock is held during a survey, so that the claims that wait share the next one.
 #[derive(Default)]
-struct TopicsByPatterns(tokio::sync::Mutex<BTreeMap<TopicPatterns, ApiKeyTopics>>);
+struct TopicsByPatterns(tokio::sync::Mutex<BTreeMap<TopicPatternsQuery, ApiKeyTopics>>);
 
 impl NodeQuery for TopicClaim {
     const NAME: &'static str = "topics.claim";
@@ -338,7 +342,7 @@ impl NodeQuery for TopicClaim {
         let arrived_at = Instant::now();
         let mut by_patterns = by_patterns.lock().await;
         let key_topics = by_patterns.entry(self.patterns.clone()).or_default();
-        if !key_topics.can_decide(&self.names, arrived_at) {
+        if !key_topics.is_survey_fresh_for(&self.names, arrived_at) {
             let started_at = Instant::now();
             key_topics.apply_survey(started_at, survey(&node, &self.patterns).await);
         }

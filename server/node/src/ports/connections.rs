@@ -37,7 +37,7 @@ pub struct Port {
     slot_count: AtomicUsize,
     table: Mutex<ConnectionTable>,
     /// The sum of all [`MemoryCharge`].
-    charged_bytes: AtomicUsize,
+    anonymous_budget_used_bytes: AtomicUsize,
     limit_hits: [AtomicU64; PortLimit::ALL.len()],
 }
 
@@ -45,7 +45,7 @@ pub struct Port {
 struct ConnectionTable {
     /// The connections that may be closed, by the order of their latest request.
     anonymous: BTreeMap<u64, Arc<Connection>>,
-    next_position: u64,
+    last_recency: u64,
     /// The other connections, by the order in which they would lose their protection. The key is whether the caller is
     /// *essential* (a node, an executor or an operator), and the connection's `recency`.
     protected: BTreeMap<(bool, u64), Arc<Connection>>,
@@ -57,9 +57,9 @@ pub struct Connection {
     /// Cancelled when the port needs the connection's slot or memory.
     pub evicted: CancellationToken,
     /// The key in [`ConnectionTable`]: a sequence number that is higher for a more recent request. This and
-    /// `is_protected` change only under the table's lock.
-    position: AtomicU64,
-    is_protected: AtomicBool,
+    /// `is_protected_from_eviction` change only under the table's lock.
+    recency: AtomicU64,
+    is_protected_from_eviction: AtomicBool,
     charged_bytes: AtomicUsize,
     requests_begun: AtomicU64,
     requests_ended: AtomicU64,
@@ -95,19 +95,19 @@ impl Port {
             slots: Arc::new(Semaphore::new(connections_max)),
             slot_count: AtomicUsize::new(connections_max),
             table: Mutex::default(),
-            charged_bytes: AtomicUsize::new(0),
+            anonymous_budget_used_bytes: AtomicUsize::new(0),
             limit_hits: Default::default(),
         })
     }
 
     /// Returns a slot for a new connection. At the limit, it closes an anonymous connection and waits for its slot.
-    pub async fn admit(self: &Arc<Self>) -> ConnectionSlot {
+    pub async fn acquire_connection_slot(self: &Arc<Self>) -> ConnectionSlot {
         let permit = self.take_slot().await;
         let connection = Arc::new(Connection {
             port: self.clone(),
             evicted: CancellationToken::new(),
-            position: AtomicU64::new(0),
-            is_protected: AtomicBool::new(false),
+            recency: AtomicU64::new(0),
+            is_protected_from_eviction: AtomicBool::new(false),
             charged_bytes: AtomicUsize::new(0),
             requests_begun: AtomicU64::new(0),
             requests_ended: AtomicU64::new(0),
@@ -121,7 +121,7 @@ impl Port {
     }
 
     /// Changes the limit, and waits until the connections above it have closed. Calls must not overlap.
-    pub(super) async fn resize(&self, connections_max: usize) {
+    pub(super) async fn set_connection_limit(&self, connections_max: usize) {
         self.connections_max.store(connections_max, Relaxed);
         {
             let mut table = self.table.lock();
@@ -129,7 +129,7 @@ impl Port {
             while table.protected.len() > connections_max * 7 / 8
                 && let Some((_, connection)) = table.protected.pop_first()
             {
-                connection.is_protected.store(false, Relaxed);
+                connection.is_protected_from_eviction.store(false, Relaxed);
                 table.append_anonymous(connection);
             }
         }
@@ -173,8 +173,8 @@ impl Port {
         self.table.lock().anonymous.len()
     }
 
-    pub(super) fn charged_bytes(&self) -> usize {
-        self.charged_bytes.load(Relaxed)
+    pub(super) fn anonymous_budget_used_bytes(&self) -> usize {
+        self.anonymous_budget_used_bytes.load(Relaxed)
     }
 
     /// Closes the oldest anonymous connection that has no request in flight, or else the oldest of all. It searches
@@ -201,8 +201,8 @@ impl Port {
         }
     }
 
-    fn evict(&self, table: &mut ConnectionTable, position: u64, limit: PortLimit) {
-        if let Some(connection) = table.anonymous.remove(&position) {
+    fn evict(&self, table: &mut ConnectionTable, recency: u64, limit: PortLimit) {
+        if let Some(connection) = table.anonymous.remove(&recency) {
             self.record_limit_hit(limit);
             connection.evicted.cancel();
         }
@@ -211,19 +211,19 @@ impl Port {
 
 impl ConnectionTable {
     fn append_anonymous(&mut self, connection: Arc<Connection>) {
-        self.next_position += 1;
-        connection.position.store(self.next_position, Relaxed);
-        self.anonymous.insert(self.next_position, connection);
+        self.last_recency += 1;
+        connection.recency.store(self.last_recency, Relaxed);
+        self.anonymous.insert(self.last_recency, connection);
     }
 
     fn remove_anonymous(&mut self, connection: &Connection) -> Option<Arc<Connection>> {
-        self.anonymous.remove(&connection.position.load(Relaxed))
+        self.anonymous.remove(&connection.recency.load(Relaxed))
     }
 }
 
 impl Connection {
-    pub fn is_protected(&self) -> bool {
-        self.is_protected.load(Relaxed)
+    pub fn is_protected_from_eviction(&self) -> bool {
+        self.is_protected_from_eviction.load(Relaxed)
     }
 
     /// Exempts the connection from eviction, unless too many are protected already: 6/8 of the port's limit for a
@@ -231,7 +231,7 @@ impl Connection {
     /// always get in.
     pub(super) fn protect_from_eviction(&self, trust: CallerTrust) {
         let eighths = match trust {
-            _ if self.is_protected() => return,
+            _ if self.is_protected_from_eviction() => return,
             CallerTrust::Anonymous => return,
             CallerTrust::ApiKey => 6,
             CallerTrust::Essential => 7,
@@ -240,14 +240,14 @@ impl Connection {
         if table.protected.len() < self.port.connections_max() * eighths / 8
             && let Some(connection) = table.remove_anonymous(self)
         {
-            table.protected.insert((trust == CallerTrust::Essential, self.position.load(Relaxed)), connection);
-            self.is_protected.store(true, Relaxed);
+            table.protected.insert((trust == CallerTrust::Essential, self.recency.load(Relaxed)), connection);
+            self.is_protected_from_eviction.store(true, Relaxed);
         }
     }
 
     /// Registers a request, unless the connection is protected.
     pub fn begin_request<B>(self: &Arc<Self>, request: &http::Request<B>) -> Option<InFlightRequest> {
-        if self.is_protected() {
+        if self.is_protected_from_eviction() {
             return None;
         }
         self.requests_begun.fetch_add(1, Relaxed);
@@ -271,11 +271,11 @@ impl Connection {
     }
 
     /// Resolves when the connection is anonymous and has had no request in flight for a whole `limits.idle_timeout`.
-    pub async fn wait_until_idle(&self) {
-        while !self.is_protected() {
+    pub async fn wait_until_anonymous_and_idle(&self) {
+        while !self.is_protected_from_eviction() {
             let ended = self.requests_ended.load(Relaxed);
             tokio::time::sleep(self.port.limits.idle_timeout).await;
-            if self.requests_begun.load(Relaxed) == ended && !self.is_protected() {
+            if self.requests_begun.load(Relaxed) == ended && !self.is_protected_from_eviction() {
                 return;
             }
         }
@@ -299,7 +299,7 @@ impl MemoryCharge {
         let port = &self.connection.port;
         self.bytes += bytes;
         self.connection.charged_bytes.fetch_add(bytes, Relaxed);
-        if port.charged_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
+        if port.anonymous_budget_used_bytes.fetch_add(bytes, Relaxed) + bytes > port.limits.anonymous_budget_bytes {
             port.evict_largest();
         }
     }
@@ -314,7 +314,7 @@ impl InFlightRequest {
 impl Drop for MemoryCharge {
     fn drop(&mut self) {
         self.connection.charged_bytes.fetch_sub(self.bytes, Relaxed);
-        self.connection.port.charged_bytes.fetch_sub(self.bytes, Relaxed);
+        self.connection.port.anonymous_budget_used_bytes.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -328,7 +328,7 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut table = self.connection.port.table.lock();
         for is_essential in [false, true] {
-            table.protected.remove(&(is_essential, self.connection.position.load(Relaxed)));
+            table.protected.remove(&(is_essential, self.connection.recency.load(Relaxed)));
         }
         table.remove_anonymous(&self.connection);
     }
@@ -346,7 +346,7 @@ pub(super) mod tests {
     }
 
     async fn admit(port: &Arc<Port>, count: usize) -> Vec<ConnectionSlot> {
-        futures::future::join_all((0..count).map(|_| port.admit())).await
+        futures::future::join_all((0..count).map(|_| port.acquire_connection_slot())).await
     }
 
     fn evicted(slots: &[ConnectionSlot]) -> Vec<usize> {
@@ -360,9 +360,9 @@ pub(super) mod tests {
         for (trust, expected) in [(CallerTrust::Anonymous, 0), (CallerTrust::ApiKey, 12), (CallerTrust::Essential, 14)]
         {
             slots.iter().for_each(|slot| slot.connection.protect_from_eviction(trust));
-            assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected()).count(), expected);
+            assert_eq!(slots.iter().filter(|slot| slot.connection.is_protected_from_eviction()).count(), expected);
         }
-        assert!(futures::poll!(std::pin::pin!(port.admit())).is_pending());
+        assert!(futures::poll!(std::pin::pin!(port.acquire_connection_slot())).is_pending());
         assert_eq!(evicted(&slots), [14]);
         drop(slots);
         assert_eq!((port.open_count(), port.anonymous_count(), port.table.lock().protected.len()), (0, 0, 0));
@@ -381,11 +381,11 @@ pub(super) mod tests {
                 drop(slot);
             });
         }
-        port.resize(16).await;
+        port.set_connection_limit(16).await;
         let closed: Vec<usize> = (0..24).filter(|n| evicted[*n].is_cancelled()).collect();
         assert_eq!((closed, port.open_count()), (vec![4, 5, 6, 7, 20, 21, 22, 23], 16));
 
-        port.resize(32).await;
+        port.set_connection_limit(32).await;
         let _more = admit(&port, 16).await;
         assert_eq!((port.open_count(), port.limit_hits(PortLimit::Connections)), (32, 8));
     }
@@ -408,7 +408,7 @@ pub(super) mod tests {
             [(0, 100), (1, 900), (2, 100), (0, 100)].map(|(n, kib)| slots[n].connection.charge_memory(kib << 10));
         assert_eq!(evicted(&slots), [1]);
         drop(held);
-        assert_eq!(port.charged_bytes(), 0);
+        assert_eq!(port.anonymous_budget_used_bytes(), 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -417,7 +417,8 @@ pub(super) mod tests {
         slots[0].connection.protect_from_eviction(CallerTrust::ApiKey);
         let _watch = slots[1].connection.begin_request(&http::Request::new(()));
         for (slot, expected) in slots.iter().zip([false, false, true]) {
-            let idle = tokio::time::timeout(Duration::from_secs(3_600), slot.connection.wait_until_idle()).await;
+            let idle =
+                tokio::time::timeout(Duration::from_secs(3_600), slot.connection.wait_until_anonymous_and_idle()).await;
             assert_eq!(idle.is_ok(), expected);
         }
     }

@@ -22,7 +22,7 @@ const UNCHECKED_MESSAGE_BYTES_MAX: usize = 128;
 const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Rejects an encoded request whose lists exceed their limits. Returns the estimated memory that decoding adds.
-pub fn check_list_limits(message_name: &str, bytes: &[u8]) -> Result<usize, Error> {
+pub fn check_repeated_field_limits(message_name: &str, bytes: &[u8]) -> Result<usize, Error> {
     if bytes.len() <= UNCHECKED_MESSAGE_BYTES_MAX {
         Ok(0)
     } else {
@@ -125,7 +125,7 @@ impl MessageSplitter {
         }
         if let Some(method) = self.method {
             // `method.request` is the name of the request's message type.
-            meter.charge_decoded_bytes(check_list_limits(method.request, &message[GRPC_PREFIX_BYTES..])?)?;
+            meter.charge_decoded_bytes(check_repeated_field_limits(method.request, &message[GRPC_PREFIX_BYTES..])?)?;
         }
         Ok(Some(message))
     }
@@ -253,7 +253,7 @@ pub(super) mod tests {
         body: &[u8],
         part_bytes: usize,
     ) -> Result<(Vec<Bytes>, usize), Status> {
-        let slot = port(16, 16).admit().await;
+        let slot = port(16, 16).acquire_connection_slot().await;
         let meter = BodyMeter::new(slot.connection.clone());
         meter.set_trust(trust);
         let mut messages = MessageSplitter::for_path(path, 8 * MIB).expect("gRPC");

@@ -84,7 +84,7 @@ impl BodyBudget {
 pub enum BodyRejection {
     TooLarge { bytes_max: usize },
     TooSlow,
-    BudgetFull,
+    BodyMemoryFull,
 }
 
 /// Counts the body of one request until its last clone is dropped. Every request has one in its extensions.
@@ -104,7 +104,7 @@ struct MeterState {
     budgeted_bytes: usize,
     /// The same for an anonymous caller on an anonymous connection.
     anonymous_charge: Option<MemoryCharge>,
-    /// The memory of the earlier messages of a stream that are [`RetainedMessage`].
+    /// The memory of the earlier messages of a stream that are [`MessageBudgetCharge`].
     retained_bytes: usize,
     /// The task that waits for `retained_bytes` to fall.
     reader_waker: Option<Waker>,
@@ -112,7 +112,7 @@ struct MeterState {
 }
 
 /// A message of a stream that counts against the budget until this is dropped.
-pub struct RetainedMessage {
+pub struct MessageBudgetCharge {
     meter: BodyMeter,
     bytes: usize,
 }
@@ -157,16 +157,16 @@ impl BodyMeter {
     }
 
     /// Keeps the newest message of a stream counted while its handler reads further ones.
-    pub fn retain_message(&self) -> RetainedMessage {
+    pub fn retain_message(&self) -> MessageBudgetCharge {
         let mut state = self.0.state.lock();
         let bytes = std::mem::take(&mut state.budgeted_bytes);
         state.retained_bytes += bytes;
-        RetainedMessage { meter: self.clone(), bytes }
+        MessageBudgetCharge { meter: self.clone(), bytes }
     }
 
     /// Moves the newest message of a stream to a meter of its own, and adds the memory of its decoded form. Unlike a
     /// [retained](Self::retain_message) message, it does not hold up the stream.
-    pub fn detach_message(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
+    pub fn move_message_to_own_meter(&self, decoded_bytes: usize) -> Result<BodyMeter, BodyRejection> {
         self.charge_decoded_bytes(decoded_bytes)?;
         let bytes: usize = std::mem::take(&mut self.0.state.lock().budgeted_bytes);
         let detached: BodyMeter = BodyMeter::new(self.0.connection.clone());
@@ -210,7 +210,7 @@ impl BodyMeter {
         self.0.connection.port.record_limit_hit(match rejection {
             BodyRejection::TooLarge { .. } => PortLimit::AnonymousBodySize,
             BodyRejection::TooSlow => PortLimit::BodyTimeout,
-            BodyRejection::BudgetFull => PortLimit::BodyBudget,
+            BodyRejection::BodyMemoryFull => PortLimit::BodyBudget,
         });
         rejection
     }
@@ -231,19 +231,19 @@ impl SharedMeter {
             return Err(BodyRejection::TooLarge { bytes_max });
         }
         let is_small = body_bytes <= SMALL_BODY_BYTES_MAX && state.budgeted_bytes + bytes <= SMALL_DECODED_BYTES_MAX;
-        if is_anonymous && !connection.is_protected() {
+        if is_anonymous && !connection.is_protected_from_eviction() {
             state.anonymous_charge.get_or_insert_with(|| connection.charge_memory(0)).grow(bytes);
         } else if self.body_budget().try_reserve(bytes, is_small, state.trust) {
             state.budgeted_bytes += bytes;
         } else {
-            return Err(BodyRejection::BudgetFull);
+            return Err(BodyRejection::BodyMemoryFull);
         }
         state.body_bytes = body_bytes;
         Ok(())
     }
 }
 
-impl Drop for RetainedMessage {
+impl Drop for MessageBudgetCharge {
     fn drop(&mut self) {
         let budget = self.meter.0.body_budget();
         let mut state = self.meter.0.state.lock();
@@ -268,7 +268,7 @@ pub fn too_large_message(bytes_max: usize) -> String {
     format!("expected at most {bytes_max} bytes from a caller without an API key")
 }
 
-pub fn budget_full_error() -> Error {
+pub fn body_memory_full_error() -> Error {
     Error::Overloaded { what: "the memory for request bodies", retry_after: Duration::from_secs(1) }
 }
 
@@ -277,7 +277,7 @@ impl From<BodyRejection> for Status {
         match rejection {
             BodyRejection::TooLarge { bytes_max } => Status::resource_exhausted(too_large_message(bytes_max)),
             BodyRejection::TooSlow => Status::deadline_exceeded(TOO_SLOW_MESSAGE),
-            BodyRejection::BudgetFull => budget_full_error().into(),
+            BodyRejection::BodyMemoryFull => body_memory_full_error().into(),
         }
     }
 }
@@ -290,7 +290,7 @@ mod tests {
     #[tokio::test]
     async fn large_bodies_leave_room_for_small_ones_and_keys_for_executors() {
         let port = port(16, 16);
-        let slot = port.admit().await;
+        let slot = port.acquire_connection_slot().await;
         let mut meters = Vec::new();
         for (trust, kib, is_taken) in [
             (CallerTrust::ApiKey, 768, true),

@@ -26,8 +26,8 @@ use std::sync::Arc;
 
 pub use connections::ConnectionSlot;
 pub(crate) use connections::Port;
-pub use messages::{FORWARD_PATH, GRPC_PREFIX_BYTES, check_list_limits, list_limit_error};
-pub use meter::{BodyMeter, RetainedMessage};
+pub use messages::{FORWARD_PATH, GRPC_PREFIX_BYTES, check_repeated_field_limits, list_limit_error};
+pub use meter::{BodyMeter, MessageBudgetCharge};
 pub(crate) use peers::PeerTransport;
 pub use request::MeteredBody;
 pub use stream::GuardedStream;
@@ -128,7 +128,7 @@ impl Ports {
     pub(crate) async fn reserve_descriptors_for_stores(&self, store_files: u64) {
         let store_files = usize::try_from(store_files).unwrap_or(usize::MAX);
         self.client
-            .resize(
+            .set_connection_limit(
                 self.client_connections_wanted
                     .min(ConnectionQuotas::from_open_files(self.open_files, store_files).client),
             )
@@ -153,7 +153,7 @@ impl Ports {
         );
         let budgets = [
             ("body_budget", self.body_budget.used_bytes(), self.client.limits.body_budget_bytes),
-            ("anonymous_budget", self.client.charged_bytes(), self.client.limits.anonymous_budget_bytes),
+            ("anonymous_budget", self.client.anonymous_budget_used_bytes(), self.client.limits.anonymous_budget_bytes),
         ];
         page.begin_gauge(
             metrics::MEMORY_BUDGET_USED,

@@ -25,8 +25,8 @@ pub(crate) struct PeerTransport {
 }
 
 impl PeerTransport {
-    async fn admit(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
-        let connection_slot = self.port.admit().await;
+    async fn accept_within_limits(&self, stream: TcpStream) -> io::Result<AcceptedConnection> {
+        let connection_slot = self.port.acquire_connection_slot().await;
         let deadline = Instant::now() + self.port.limits.first_byte_timeout.min(FIRST_BYTE_TIMEOUT_MAX);
         let handshake = tokio::time::timeout_at(deadline, self.tls.accept(stream));
         // A full port may evict (close) this connection during its handshake.
@@ -42,7 +42,7 @@ impl PeerTransport {
         Ok(AcceptedConnection {
             stream: Box::new(stream),
             authenticated_node: accepted.authenticated_node,
-            guard: accepted.guard,
+            transport_drop_guard: accepted.transport_drop_guard,
         })
     }
 }
@@ -53,7 +53,7 @@ impl Transport for PeerTransport {
     }
 
     fn accept(&self, stream: TcpStream) -> BoxFuture<'_, io::Result<AcceptedConnection>> {
-        Box::pin(self.admit(stream))
+        Box::pin(self.accept_within_limits(stream))
     }
 }
 

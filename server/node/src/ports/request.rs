@@ -147,7 +147,7 @@ mod tests {
 
     impl Upload {
         async fn new(path: &str, trust: CallerTrust) -> Upload {
-            let slot = port(16, 16).admit().await;
+            let slot = port(16, 16).acquire_connection_slot().await;
             let (sender, receiver) = mpsc::unbounded();
             let meter = BodyMeter::new(slot.connection.clone());
             meter.set_trust(trust);

@@ -79,7 +79,7 @@ impl GuardedStream {
             if let Some(reader) = self.reader_waker.take() {
                 reader.wake();
             }
-        } else if self.blocked_write_charge.is_none() && !connection.is_protected() {
+        } else if self.blocked_write_charge.is_none() && !connection.is_protected_from_eviction() {
             self.blocked_write_charge = Some(connection.charge_memory(BLOCKED_WRITE_BYTES));
         }
         written
@@ -150,16 +150,19 @@ mod tests {
     async fn an_anonymous_caller_that_does_not_read_is_not_read_from() {
         let port = port(16, 16);
         let (ours, mut theirs) = tokio::io::duplex(4);
-        let mut ours =
-            GuardedStream::new(Box::new(ours), port.admit().await, Instant::now() + port.limits.idle_timeout);
+        let mut ours = GuardedStream::new(
+            Box::new(ours),
+            port.acquire_connection_slot().await,
+            Instant::now() + port.limits.idle_timeout,
+        );
         theirs.write_u8(7).await.expect("written");
         assert!(futures::poll!(pin!(ours.write_all(&[0; 5]))).is_pending());
         assert!(futures::poll!(pin!(ours.read_u8())).is_pending());
-        assert_eq!(port.charged_bytes(), BLOCKED_WRITE_BYTES);
+        assert_eq!(port.anonymous_budget_used_bytes(), BLOCKED_WRITE_BYTES);
 
         theirs.read_u32().await.expect("read");
         ours.write_u8(0).await.expect("written");
-        assert_eq!((ours.read_u8().await.expect("read"), port.charged_bytes()), (7, 0));
+        assert_eq!((ours.read_u8().await.expect("read"), port.anonymous_budget_used_bytes()), (7, 0));
 
         ours.slot.connection.evicted.cancel();
         assert_eq!(ours.read_u8().await.expect_err("evicted").kind(), io::ErrorKind::ConnectionAborted);

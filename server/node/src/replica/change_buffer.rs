@@ -72,7 +72,7 @@ impl ChangeBuffer {
     }
 
     /// Drops the oldest changes that no watch needs. A watch that has already missed a change keeps none.
-    pub fn trim(&mut self) {
+    pub fn drop_oldest_unneeded(&mut self) {
         let pins = self.pins.iter().filter_map(Weak::upgrade).map(|pin| pin.load(Ordering::Relaxed));
         let pinned_after = pins.filter(|index| *index >= self.dropped_up_to).min().unwrap_or(u64::MAX);
         while let Some(oldest) = self.changes.front()
@@ -103,7 +103,7 @@ mod tests {
                 index,
                 kind: ChangeKind::Released { lane: LaneId::default(), after: Position::MIN },
             });
-            changes.trim();
+            changes.drop_oldest_unneeded();
             assert_eq!(changes.after(0).is_some(), index <= KEPT_CHANGES_MAX as u64);
         }
         assert_eq!(changes.changes.len(), KEPT_CHANGES_MIN);

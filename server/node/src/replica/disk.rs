@@ -9,15 +9,15 @@ use crate::error::Error;
 /// The free space of the disk, and the minimum for writes. It is measured periodically and checked for every command.
 /// Clones share it.
 #[derive(Clone, Debug)]
-pub struct DiskGuard {
+pub struct DiskSpaceMonitor {
     free_bytes: Arc<AtomicU64>,
     min_bytes: u64,
 }
 
-impl DiskGuard {
+impl DiskSpaceMonitor {
     /// Creates a guard that accepts writes until the first measurement.
-    pub fn new(min_bytes: u64) -> DiskGuard {
-        DiskGuard { free_bytes: Arc::new(AtomicU64::new(u64::MAX)), min_bytes }
+    pub fn new(min_bytes: u64) -> DiskSpaceMonitor {
+        DiskSpaceMonitor { free_bytes: Arc::new(AtomicU64::new(u64::MAX)), min_bytes }
     }
 
     /// Measures the file system that holds `dir`.
@@ -34,7 +34,7 @@ impl DiskGuard {
     }
 
     /// Returns the free space above the minimum.
-    pub fn spare_bytes(&self) -> u64 {
+    pub fn free_bytes_above_minimum(&self) -> u64 {
         self.free_bytes().saturating_sub(self.min_bytes)
     }
 
@@ -71,7 +71,7 @@ mod tests {
 
     #[test]
     fn below_the_mark_writes_are_refused_until_there_is_room() {
-        let guard = DiskGuard::new(1_000);
+        let guard = DiskSpaceMonitor::new(1_000);
         assert!(guard.check_free_space().is_ok());
         guard.set_free_bytes(999);
         assert!(matches!(guard.check_free_space(), Err(Error::DiskLow { free_bytes: 999, min_bytes: 1_000 })));
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_directory_that_exists_has_some_room() {
-        let guard = DiskGuard::new(1);
+        let guard = DiskSpaceMonitor::new(1);
         guard.measure(Path::new("/"));
         assert!(guard.free_bytes() < u64::MAX && guard.check_free_space().is_ok());
     }

@@ -1,6 +1,6 @@
 //! The queue of applied entries for the leader's dispatcher. Entries that give it nothing to do do not wake it.
 
-use leader::dues::AppliedEntry;
+use leader::due_times::AppliedEntry;
 use tokio::sync::{mpsc, watch};
 
 /// The number of entries and effects that may wait for the dispatcher's next wake-up.
@@ -44,7 +44,7 @@ impl Sender {
 
 impl Receiver {
     /// Waits until an entry needs the dispatcher. Fails if the sender was dropped.
-    pub async fn wait_for_wake(&mut self) -> Result<(), watch::error::RecvError> {
+    pub async fn wait_for_entry_needing_dispatcher(&mut self) -> Result<(), watch::error::RecvError> {
         self.wake.changed().await
     }
 
@@ -76,7 +76,7 @@ mod tests {
         let (mut sender, mut receiver) = channel();
         let mut wakes = |fed: AppliedEntry, is_urgent: bool| {
             assert!(sender.send(vec![fed], is_urgent));
-            receiver.wait_for_wake().now_or_never().map(|_| receiver.take_all().len())
+            receiver.wait_for_entry_needing_dispatcher().now_or_never().map(|_| receiver.take_all().len())
         };
         let later = || inserting(Class::Normal, 1_001);
         assert_eq!(wakes(later(), false), None);
@@ -89,6 +89,6 @@ mod tests {
             Some(QUEUED_WITHOUT_WAKE_MAX / 2 + 1)
         );
         drop(sender);
-        assert!(matches!(receiver.wait_for_wake().now_or_never(), Some(Err(_))));
+        assert!(matches!(receiver.wait_for_entry_needing_dispatcher().now_or_never(), Some(Err(_))));
     }
 }

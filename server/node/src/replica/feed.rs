@@ -6,10 +6,10 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use leader::dues::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
+use leader::due_times::{AppliedEntry, DueCounts, DueTracker, NextEntry, SplitTask};
 use scheduler::Topics;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
-use scheduler::machine::{Applied, Machine};
+use scheduler::machine::{ApplyOutput, Machine};
 use scheduler::record::Topic;
 use scheduler::reply::Effect;
 use scheduler::store::StoreError;
@@ -20,7 +20,7 @@ use tokio::sync::watch;
 use super::canary_topic;
 use super::change_buffer::{BufferedChange, ChangeBuffer, ChangeKind, ChangePin};
 use super::dispatcher_queue;
-use super::machine::RaftRows;
+use super::machine::StoreReadAdapter;
 use super::namespaces::NamespaceView;
 use super::record_watchers::RecordWatchers;
 use super::recount::{RecountRequest, Recounter};
@@ -43,7 +43,7 @@ pub struct PublishedState {
     progress: watch::Sender<ApplyProgress>,
     /// Notified when the list of topics is replaced.
     topics_changed: watch::Sender<()>,
-    record_watchers: RecordWatchers,
+    business_record_watchers: RecordWatchers,
     trigger_watchers: RecordWatchers,
     namespaces: NamespaceView,
     recounter: Recounter,
@@ -74,7 +74,7 @@ impl PublishedState {
             }),
             progress: watch::Sender::default(),
             topics_changed: watch::Sender::default(),
-            record_watchers: RecordWatchers::default(),
+            business_record_watchers: RecordWatchers::default(),
             trigger_watchers: RecordWatchers::default(),
             namespaces: NamespaceView::default(),
             recounter,
@@ -98,8 +98,8 @@ impl PublishedState {
     }
 
     /// Returns the watchers of business records.
-    pub fn record_watchers(&self) -> &RecordWatchers {
-        &self.record_watchers
+    pub fn business_record_watchers(&self) -> &RecordWatchers {
+        &self.business_record_watchers
     }
 
     /// Returns the watchers of triggers. They learn of every change by a command, but not of firing.
@@ -118,7 +118,7 @@ impl PublishedState {
     }
 
     /// Publishes entries that are now readable in `store`, and empties `applied`.
-    pub(crate) fn publish(self: &Arc<Self>, store: &raft::Store, applied: &mut Vec<Applied>, topics: &Topics) {
+    pub(crate) fn publish(self: &Arc<Self>, store: &raft::Store, applied: &mut Vec<ApplyOutput>, topics: &Topics) {
         let Some(last) = applied.last() else {
             self.lock().is_applying = false;
             return;
@@ -154,7 +154,7 @@ impl PublishedState {
         for (lane, after) in released_lanes {
             state.changes.push(BufferedChange { index: progress.index, kind: ChangeKind::Released { lane, after } });
         }
-        state.changes.trim();
+        state.changes.drop_oldest_unneeded();
         self.begin_splits(&mut state, store);
         // A change of the topics or the feature level always wakes the dispatcher. `send` returns false if it has
         // ended.
@@ -168,14 +168,14 @@ impl PublishedState {
     }
 
     /// Wakes the watchers of the changed records and triggers. Only the id of a business record contains a space.
-    fn notify_watchers(&self, applied: &[Applied]) {
+    fn notify_watchers(&self, applied: &[ApplyOutput]) {
         // A watcher that starts after this check reads rows that already include these entries.
         let has_trigger_watchers = !self.trigger_watchers.is_empty();
         for entry in applied.iter() {
             for effect in &entry.effects {
                 let Effect::NotifyWatchers { namespace, id } = effect else { continue };
                 if id.contains(' ') {
-                    self.record_watchers.notify(namespace, id, entry.index);
+                    self.business_record_watchers.notify(namespace, id, entry.index);
                 } else if has_trigger_watchers {
                     self.trigger_watchers.notify(namespace, id, entry.index);
                 }
@@ -194,9 +194,9 @@ impl PublishedState {
             feature_level: machine.feature_level(),
         };
         let topics = Arc::new(machine.topics().iter().cloned().collect());
-        self.namespaces.load(&RaftRows(store), &topics)?;
+        self.namespaces.load(&StoreReadAdapter(store), &topics)?;
         let mut state = self.lock();
-        state.due_tracker.rebuild_from_rows(&RaftRows(store))?;
+        state.due_tracker.rebuild_from_rows(&StoreReadAdapter(store))?;
         state.is_applying = false;
         // Readers of the previous store cannot continue: the dispatcher ends with its term, and watches restart.
         state.dispatcher = None;
@@ -218,7 +218,7 @@ impl PublishedState {
     }
 
     /// Watches the number of state machines that publish here.
-    pub(crate) fn watch_machine_count(&self) -> watch::Receiver<usize> {
+    pub(crate) fn watch_state_machine_count(&self) -> watch::Receiver<usize> {
         self.machine_count.subscribe()
     }
 
@@ -237,7 +237,7 @@ impl PublishedState {
                 state.dispatcher = None;
                 state.topics = Arc::default();
                 self.progress.send_replace(ApplyProgress::default());
-                self.record_watchers.wake_all();
+                self.business_record_watchers.wake_all();
             }
             // The count is unchanged.
             false
@@ -259,7 +259,7 @@ impl PublishedState {
     }
 
     /// Returns the number of triggers that are due after the watermark, in all lanes, without canaries.
-    pub fn pending_trigger_count(&self) -> u64 {
+    pub fn future_trigger_count(&self) -> u64 {
         let state = self.lock();
         let canary_topic = state.canary_topic();
         let lanes = state.due_tracker.wheel().pending_by_lane();
@@ -278,7 +278,7 @@ impl PublishedState {
 
     /// Calls `read` on the wheel. Returns its result, the topics indexed by their local ids, and the matching snapshot
     /// of the rows. Returns `None` during apply, when the rows may be ahead of the wheel.
-    pub fn with_wheel<T>(
+    pub fn read_wheel_with_snapshot<T>(
         &self,
         store: &raft::Store,
         read: impl Fn(&Wheel) -> T,
@@ -353,7 +353,7 @@ impl LockedState {
         self.topics.iter().find(|topic| canary_topic::is_canary_topic(topic)).map(|topic| topic.id)
     }
 
-    fn record_entry(&mut self, applied: Applied) -> AppliedEntry {
+    fn record_entry(&mut self, applied: ApplyOutput) -> AppliedEntry {
         let index = applied.index;
         // The closure is called for each changed trigger or record whose watchers must be notified.
         self.due_tracker.handle_entry(applied, |namespace, id| {

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use domain::Domains;
 use parking_lot::RwLock;
 use raft::{Batch, CommittedEntry, CompactionFilter, Halt};
-use scheduler::machine::{Applied, Machine};
+use scheduler::machine::{ApplyOutput, Machine};
 use scheduler::overlay::Overlay;
 use scheduler::record::retention::{self, RetentionMarks};
 use scheduler::reply::Reply;
@@ -40,7 +40,7 @@ pub struct PartitionMachine {
     /// compaction filter uses it to drop rows.
     retention_marks: Arc<RwLock<RetentionMarks>>,
     /// Entries that are applied but not yet readable.
-    unpublished: Vec<Applied>,
+    unpublished: Vec<ApplyOutput>,
 }
 
 impl PartitionMachine {
@@ -73,11 +73,11 @@ impl raft::StateMachine for PartitionMachine {
     ) -> Result<Vec<EntryReplies>, Halt> {
         self.published_state.begin_apply();
         let started = std::time::Instant::now();
-        let rows = RaftRows(store);
+        let rows = StoreReadAdapter(store);
         let mut overlay = Overlay::new(&rows);
         let mut entry_replies = Vec::with_capacity(entries.len());
         for entry in entries {
-            if scheduler::upgrade::simulates_next_release()
+            if scheduler::upgrade::is_acting_as_next_release()
                 && entry.payload.windows(POISON_MARKER.len()).any(|bytes| bytes == POISON_MARKER)
             {
                 return Err(Halt { index: entry.index, reason: "this test build halts on purpose".into() });
@@ -98,7 +98,7 @@ impl raft::StateMachine for PartitionMachine {
             entry_replies.push(EntryReplies { time: applied.watermark, replies });
             self.unpublished.push(applied);
         }
-        write_overlay(&overlay, batch);
+        add_overlay_to_batch(&overlay, batch);
         crate::metrics::record_apply(started.elapsed());
         Ok(entry_replies)
     }
@@ -110,12 +110,12 @@ impl raft::StateMachine for PartitionMachine {
     fn on_store_opened(&mut self, store: &raft::Store) -> Result<(), Halt> {
         self.unpublished.clear();
         let halt = |error: StoreError| Halt { index: 0, reason: error.to_string() };
-        self.machine.reload_from_store(&RaftRows(store)).map_err(halt)?;
+        self.machine.reload_from_store(&StoreReadAdapter(store)).map_err(halt)?;
         self.published_state.reload(store, &self.machine).map_err(halt)
     }
 
     fn on_flushed(&mut self, durable: &raft::Snapshot) {
-        match retention::read_marks(&RaftRows(durable)) {
+        match retention::read_marks(&StoreReadAdapter(durable)) {
             Ok(marks) => *self.retention_marks.write() = marks,
             // Keeping the older marks is safe: compaction only drops fewer rows.
             Err(error) => tracing::warn!(%error, "cannot read the retention marks for compaction"),
@@ -129,13 +129,13 @@ impl raft::StateMachine for PartitionMachine {
 }
 
 /// Puts the changes of an overlay into a batch.
-pub fn write_overlay(overlay: &Overlay<'_>, batch: &mut Batch) {
+pub fn add_overlay_to_batch(overlay: &Overlay<'_>, batch: &mut Batch) {
     batch.reserve(overlay.approximate_bytes());
-    overlay.for_each_change(|change| write_change(change, batch));
+    overlay.for_each_write(|change| add_change_to_batch(change, batch));
 }
 
 /// Puts one change into a batch.
-pub fn write_change(change: WriteRef<'_>, batch: &mut Batch) {
+pub fn add_change_to_batch(change: WriteRef<'_>, batch: &mut Batch) {
     match change {
         WriteRef::Put { key, value } => batch.put(key, value),
         WriteRef::Delete { key } => batch.delete(key),
@@ -145,9 +145,9 @@ pub fn write_change(change: WriteRef<'_>, batch: &mut Batch) {
 }
 
 /// Adapts a store or a snapshot to the scheduler's `Read` trait.
-pub struct RaftRows<'a, R = raft::Store>(pub &'a R);
+pub struct StoreReadAdapter<'a, R = raft::Store>(pub &'a R);
 
-impl<R: raft::ReadRows> Read for RaftRows<'_, R> {
+impl<R: raft::ReadRows> Read for StoreReadAdapter<'_, R> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
         self.0.get(key).map_err(store_error)
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use scheduler::command::{NamespaceSettings, SetPause};
 use scheduler::lane::{Class, LaneId};
-use scheduler::machine::Applied;
+use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::record::{Namespace, Topic};
 use scheduler::reply::Effect;
@@ -92,7 +92,7 @@ impl NamespaceView {
     }
 
     /// Updates the view with applied entries. `topics` is the list after the last of them.
-    pub fn apply_entries(&self, applied: &[Applied], topics: &Arc<Vec<Topic>>) {
+    pub fn apply_entries(&self, applied: &[ApplyOutput], topics: &Arc<Vec<Topic>>) {
         let mut counts = self.counts.lock();
         counts.topics = topics.clone();
         counts.by_topic.resize(topics.len(), 0);

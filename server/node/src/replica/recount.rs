@@ -3,10 +3,10 @@
 
 use std::sync::{Arc, mpsc};
 
-use leader::dues::SplitTask;
+use leader::due_times::SplitTask;
 
 use super::feed::PublishedState;
-use super::machine::RaftRows;
+use super::machine::StoreReadAdapter;
 
 /// A request to count the rows of one slot.
 pub struct RecountRequest {
@@ -31,7 +31,7 @@ impl Recounter {
             for RecountRequest { published_state, split_task, snapshot, store } in receiver {
 let started = std::time::Instant::now();
 let split = split_task.slot;
-                match split_task.count_due_triggers(&RaftRows(&snapshot)) {
+                match split_task.count_due_triggers(&StoreReadAdapter(&snapshot)) {
                     Ok(counts) => {
                         crate::metrics::record_recount(started.elapsed());
                         drop(snapshot);

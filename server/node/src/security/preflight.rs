@@ -7,7 +7,7 @@ use super::vault::Vault;
 use crate::config::{Config, Error};
 
 /// Checks that the key and certificate files are usable, without changing anything.
-pub fn check_files(config: &Config) -> Result<(), Error> {
+pub fn check_key_and_certificate_files(config: &Config) -> Result<(), Error> {
     let unusable = |error: anyhow::Error| Error::Unusable(format!("{error:#}"));
     Tls::open(config)?;
     ApiKeys::open(config.api_keys_file.as_deref()).map_err(unusable)?;
@@ -29,15 +29,15 @@ pub(crate) fn may_create_gift_key(config: &Config) -> bool {
 
 /// Rejects the bootstrap of a cluster that would be open to the network by accident. The error names the missing
 /// options. Nodes of existing clusters pass, so that an upgrade does not stop them.
-pub fn check_bootstrap(config: &Config) -> Result<(), Error> {
+pub fn reject_accidentally_open_bootstrap(config: &Config) -> Result<(), Error> {
     let mut missing = String::new();
-    if is_exposed_to_network(config) && !config.tls_mode_is_set {
+    if exposes_client_or_peer_port(config) && !config.tls_mode_is_set {
         missing += "\n  tls.mode = \"on\" with certificates, or \"off\" in a network that you trust";
     }
     if is_client_port_exposed(config) && config.api_keys_file.is_none() && !config.allows_anonymous_access {
         missing += "\n  api.keys_file, or api.anonymous = \"true\" to give every caller full access";
     }
-    if missing.is_empty() || config.joins_existing_cluster || raft::Config::is_data_dir_used(&config.data_dir) {
+    if missing.is_empty() || config.joins_existing_cluster || raft::Config::was_data_dir_ever_used(&config.data_dir) {
         return Ok(());
     }
     Err(Error::Unusable(format!(
@@ -48,7 +48,7 @@ pub fn check_bootstrap(config: &Config) -> Result<(), Error> {
 }
 
 /// Returns whether other machines may reach the client port or the peer port.
-pub(crate) fn is_exposed_to_network(config: &Config) -> bool {
+pub(crate) fn exposes_client_or_peer_port(config: &Config) -> bool {
     is_client_port_exposed(config) || !config.listen_peers.ip().to_canonical().is_loopback()
 }
 

@@ -58,7 +58,7 @@ impl Vault {
             create_key_file(path).map_err(with_path)?;
         }
         let text = input::file::read_text(path).map_err(with_path)?;
-        let key = FromHex::from_hex(input::text::normalize_ascii(&text)).ok();
+        let key = FromHex::from_hex(input::text::fold_lookalikes_and_trim(&text)).ok();
         let key =
             key.ok_or_else(|| anyhow::anyhow!("gift.key_file = {}: expected 64 hexadecimal digits", path.display()))?;
         Ok(Vault::new(key))
@@ -124,15 +124,15 @@ impl Vault {
     }
 
     /// Returns a token for these names that only this cluster can generate.
-    pub fn signed_token(&self, names: &[&str]) -> String {
+    pub fn signature_of(&self, names: &[&str]) -> String {
         hex::encode(&mac(&self.0.token_mac, &[&join_names(names)])[..HASH_BYTES])
     }
 
-    /// Returns whether `given` is the [`signed_token`](Self::signed_token) of these names. The comparison takes
+    /// Returns whether `given` is the [`signature_of`](Self::signature_of) of these names. The comparison takes
     /// constant time.
-    pub fn is_valid_token(&self, names: &[&str], given: &str) -> bool {
+    pub fn is_valid_signature(&self, names: &[&str], given: &str) -> bool {
         use subtle::ConstantTimeEq;
-        self.signed_token(names).as_bytes().ct_eq(given.as_bytes()).into()
+        self.signature_of(names).as_bytes().ct_eq(given.as_bytes()).into()
     }
 }
 
@@ -196,9 +196,9 @@ mod tests {
         let vault = Vault::new([7; 32]);
         assert_eq!(vault.keyed_hash(&["shop"], "A"), vault.keyed_hash(&["shop"], "A"));
         assert_ne!(vault.keyed_hash(&["shop"], "A"), vault.keyed_hash(&["other"], "A"));
-        let nonce = vault.signed_token(&["g-1", "2"]);
-        assert!(vault.is_valid_token(&["g-1", "2"], &nonce));
-        assert!(!vault.is_valid_token(&["g-1", "3"], &nonce) && !vault.is_valid_token(&["g-1", "2"], ""));
+        let nonce = vault.signature_of(&["g-1", "2"]);
+        assert!(vault.is_valid_signature(&["g-1", "2"], &nonce));
+        assert!(!vault.is_valid_signature(&["g-1", "3"], &nonce) && !vault.is_valid_signature(&["g-1", "2"], ""));
     }
 
     #[test]

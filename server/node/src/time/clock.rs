@@ -52,8 +52,8 @@ impl Clock {
         Clock::lagging_by(Delay::ZERO)
     }
 
-    /// Returns a real clock whose wall time lags behind the system's until it [catches up](Clock::catch_up). Catching
-    /// up does not affect the monotonic time, just as when an operator sets the system clock.
+    /// Returns a real clock whose wall time lags behind the system's until it [catches up](Clock::try_reduce_lag).
+    /// Catching up does not affect the monotonic time, just as when an operator sets the system clock.
     pub fn lagging_by(behind: Delay) -> Clock {
         let lag_ms = AtomicU64::new(behind.as_millis());
         let advanced = watch::Sender::new(());
@@ -61,7 +61,7 @@ impl Clock {
     }
 
     /// Returns a virtual clock that shows `start` until it is advanced. Its monotonic time advances with its wall time.
-    pub fn virtual_at(start: Timestamp) -> Clock {
+    pub fn virtual_starting_at(start: Timestamp) -> Clock {
         let now = Mutex::new(ClockReading { wall: start, monotonic: Duration::ZERO });
         let advanced_at = Mutex::new(Instant::now());
         Clock(ClockSource::Virtual(Arc::new(VirtualClock { now, advanced_at, advanced: watch::Sender::new(()) })))
@@ -70,15 +70,15 @@ impl Clock {
     /// Returns the clock that the configuration selects.
     pub fn from_config(config: &Config) -> Clock {
         if config.virtual_clock {
-            Clock::virtual_now()
+            Clock::virtual_starting_now()
         } else {
-            Clock::lagging_by(duration_to_delay(config.clock_behind))
+            Clock::lagging_by(duration_to_delay(config.simulated_clock_lag))
         }
     }
 
     /// Returns a virtual clock that starts at the current time.
-    pub fn virtual_now() -> Clock {
-        Clock::virtual_at(read_system_clock())
+    pub fn virtual_starting_now() -> Clock {
+        Clock::virtual_starting_at(read_system_clock())
     }
 
     pub fn is_virtual(&self) -> bool {
@@ -86,7 +86,7 @@ impl Clock {
     }
 
     /// Returns the current lag behind the system clock, or `None` if this clock did not start with a lag.
-    pub fn lag(&self) -> Option<Delay> {
+    pub fn lag_behind_system_clock(&self) -> Option<Delay> {
         match &self.0 {
             ClockSource::Real(clock) if clock.initial_lag > Delay::ZERO => Some(clock.current_lag()),
             _ => None,
@@ -95,7 +95,7 @@ impl Clock {
 
     /// Reduces the lag behind the system clock by `amount`, and wakes sleepers. Returns false, and changes nothing, if
     /// the lag is smaller than that.
-    pub fn catch_up(&self, amount: Delay) -> bool {
+    pub fn try_reduce_lag(&self, amount: Delay) -> bool {
         let ClockSource::Real(clock) = &self.0 else { return false };
         let reduce_lag = |behind: u64| behind.checked_sub(amount.as_millis());
         let caught_up = clock.lag_ms.fetch_update(Ordering::AcqRel, Ordering::Acquire, reduce_lag).is_ok();
@@ -106,7 +106,7 @@ impl Clock {
     }
 
     /// Reads the wall time and the monotonic time.
-    pub fn read(&self) -> ClockReading {
+    pub fn read_wall_and_monotonic(&self) -> ClockReading {
         match &self.0 {
             ClockSource::Real(clock) => ClockReading { wall: clock.wall_time(), monotonic: clock.started.elapsed() },
             ClockSource::Virtual(clock) => *clock.now.lock(),
@@ -114,11 +114,11 @@ impl Clock {
     }
 
     pub fn wall_time(&self) -> Timestamp {
-        self.read().wall
+        self.read_wall_and_monotonic().wall
     }
 
     pub fn monotonic_time(&self) -> Duration {
-        self.read().monotonic
+        self.read_wall_and_monotonic().monotonic
     }
 
     /// Returns the real time since a virtual clock was last advanced, or `None` for a real clock.
@@ -129,7 +129,7 @@ impl Clock {
 
     /// Advances a virtual clock to `to`, and wakes sleepers. A time in the past changes nothing. Returns false for a
     /// real clock.
-    pub fn advance_to(&self, to: Timestamp) -> bool {
+    pub fn advance_if_virtual(&self, to: Timestamp) -> bool {
         let ClockSource::Virtual(clock) = &self.0 else { return false };
         {
             let mut now = clock.now.lock();
@@ -209,7 +209,7 @@ fn read_system_clock() -> Timestamp {
 
 /// Sleeps until the process's age is the next multiple of `period`. Periodic tasks that use it wake together, and their
 /// requests share packets. That matters on an idle node, where waking a thread costs more than most tasks do.
-pub async fn sleep_until_aligned_tick(period: Duration) {
+pub async fn sleep_until_process_wide_tick(period: Duration) {
     static ORIGIN: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     let ticks = ORIGIN.elapsed().div_duration_f64(period).floor() + 1.0;
     tokio::time::sleep_until((*ORIGIN + period.mul_f64(ticks)).into()).await;
@@ -221,40 +221,40 @@ mod tests {
 
     #[tokio::test]
     async fn a_virtual_clock_moves_both_sides_and_only_forward() {
-        let clock = Clock::virtual_at(Timestamp::from_millis(1_000));
-        assert!(clock.advance_to(Timestamp::from_millis(5_000)));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(1_000));
+        assert!(clock.advance_if_virtual(Timestamp::from_millis(5_000)));
         assert_eq!(
-            clock.read(),
+            clock.read_wall_and_monotonic(),
             ClockReading { wall: Timestamp::from_millis(5_000), monotonic: Duration::from_secs(4) }
         );
-        clock.advance_to(Timestamp::from_millis(2_000));
+        clock.advance_if_virtual(Timestamp::from_millis(2_000));
         assert_eq!(clock.wall_time().as_millis(), 5_000);
-        assert!(!Clock::real().advance_to(Timestamp::MAX));
+        assert!(!Clock::real().advance_if_virtual(Timestamp::MAX));
     }
 
     #[tokio::test]
     async fn a_clock_that_is_behind_runs_and_catches_up_at_most_with_the_machine() {
         let hour = Delay::from_secs(3_600);
         let clock = Clock::lagging_by(hour);
-        let before = clock.read();
+        let before = clock.read_wall_and_monotonic();
         assert!(Clock::real().wall_time().since(before.wall) >= hour && !clock.is_virtual());
         let sleeper = tokio::spawn({
             let clock = clock.clone();
             let at = before.wall.after(hour);
             async move { clock.sleep_until(at).await }
         });
-        assert!(!clock.catch_up(Delay::from_secs(3_601)), "past the machine");
-        assert!(clock.catch_up(hour));
+        assert!(!clock.try_reduce_lag(Delay::from_secs(3_601)), "past the machine");
+        assert!(clock.try_reduce_lag(hour));
         sleeper.await.expect("no panic");
-        assert_eq!(clock.lag(), Some(Delay::ZERO));
+        assert_eq!(clock.lag_behind_system_clock(), Some(Delay::ZERO));
         assert!(clock.monotonic_time() < Duration::from_secs(3_600), "the monotonic side is the machine's");
-        assert!(!clock.catch_up(Delay::from_millis(1)));
-        assert_eq!(Clock::real().lag(), None);
+        assert!(!clock.try_reduce_lag(Delay::from_millis(1)));
+        assert_eq!(Clock::real().lag_behind_system_clock(), None);
     }
 
     #[tokio::test]
     async fn sleepers_wake_when_it_is_moved() {
-        let clock = Clock::virtual_at(Timestamp::MIN);
+        let clock = Clock::virtual_starting_at(Timestamp::MIN);
         let sleeper = tokio::spawn({
             let clock = clock.clone();
             async move {
@@ -263,8 +263,8 @@ mod tests {
                 clock.wall_time()
             }
         });
-        clock.advance_to(Timestamp::from_millis(500));
-        clock.advance_to(Timestamp::from_millis(800));
+        clock.advance_if_virtual(Timestamp::from_millis(500));
+        clock.advance_if_virtual(Timestamp::from_millis(800));
         assert_eq!(sleeper.await.expect("no panic").as_millis(), 800);
     }
 }

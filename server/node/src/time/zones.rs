@@ -217,7 +217,7 @@ impl TimeZones {
 
     /// Looks up a zone by name, and returns it with its canonical name.
     pub fn find_zone(&self, given: &str) -> Result<(String, TimeZone), Error> {
-        let given = &*input::text::normalize_ascii(given);
+        let given = &*input::text::fold_lookalikes_and_trim(given);
         let canonical =
             ALIASES.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(given)).map_or(given, |(_, name)| name);
         // Some systems leave old names out.

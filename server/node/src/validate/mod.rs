@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use domain::text::CODE_POINTS_PER_CHAR;
+use domain::text::CODE_POINTS_PER_CHAR_MAX;
 use sha2::{Digest, Sha256};
 
 pub use expectation::{Expectation, RangeUnit};
@@ -32,7 +32,7 @@ pub const EXECUTOR_CHARS_MAX: usize = 128;
 pub const EXECUTOR_TOPICS_MAX: usize = 64;
 
 /// The prefix of the ids, topics and executor names that are reserved for the server.
-pub const RESERVED_PREFIX: &str = "bosingak.";
+pub const INTERNAL_NAME_PREFIX: &str = "bosingak.";
 /// The prefixes of the ids that the server generates for callers' work: occurrences of series, and debounced calls.
 const GENERATED_ID_PREFIXES: [&str; 2] = [domain::series::WORK_ID_PREFIX, "bosingak.debounce."];
 /// The namespace of the server's own triggers.
@@ -59,10 +59,10 @@ impl Violations {
     }
 
     /// Runs `checks`, and returns their value, or [`Error::Invalid`] with all invalid fields.
-    pub fn collect<T>(checks: impl FnOnce(&mut Violations) -> T) -> Result<T, Error> {
+    pub fn run_checks<T>(checks: impl FnOnce(&mut Violations) -> T) -> Result<T, Error> {
         let mut violations = Violations::new();
         let value = checks(&mut violations);
-        violations.finish(value)
+        violations.into_result(value)
     }
 
     /// Records an invalid field.
@@ -85,7 +85,7 @@ impl Violations {
 
     /// Records the invalid fields that another check found, and returns its value if it found none. Any other error is
     /// returned.
-    pub fn merge_result<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
+    pub fn collect_violations_from<T>(&mut self, checked: Result<T, Error>) -> Result<Option<T>, Error> {
         match checked {
             Err(Error::Invalid(violations)) => {
                 violations.into_iter().for_each(|violation| self.push(&violation.field, violation.description));
@@ -96,12 +96,12 @@ impl Violations {
     }
 
     /// Returns `value`, or [`Error::Invalid`] with all invalid fields.
-    pub fn finish<T>(self, value: T) -> Result<T, Error> {
+    pub fn into_result<T>(self, value: T) -> Result<T, Error> {
         if self.violations.is_empty() { Ok(value) } else { Err(Error::Invalid(self.violations)) }
     }
 
     /// Checks and returns a namespace. Empty means [`DEFAULT_NAMESPACE`].
-    pub fn check_namespace(&mut self, field: &str, namespace: String) -> String {
+    pub fn check_namespace_or_default(&mut self, field: &str, namespace: String) -> String {
         if namespace.is_empty() {
             return DEFAULT_NAMESPACE.into();
         }
@@ -138,9 +138,9 @@ impl Violations {
 
     /// Rejects a name that is reserved for the server.
     pub fn reject_reserved_name(&mut self, field: &str, name: &str) {
-        self.require(!name.starts_with(RESERVED_PREFIX), field, || {
+        self.require(!name.starts_with(INTERNAL_NAME_PREFIX), field, || {
             format!(
-                "expected a name that does not begin with {RESERVED_PREFIX}, which is reserved, got {}",
+                "expected a name that does not begin with {INTERNAL_NAME_PREFIX}, which is reserved, got {}",
                 quote_value(name)
             )
         });
@@ -161,13 +161,14 @@ impl Violations {
 
     /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
     /// if it is invalid.
-    pub fn check_name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
-        self.check_and_normalize(field, given, chars, input::text::normalize_line)
+    pub fn check_and_normalize_name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
+        self.check_and_normalize(field, given, chars, input::text::normalize_single_line)
     }
 
-    /// Does the same as [`check_name`](Self::check_name) for a text that may have several lines.
-    pub fn check_multiline_text(&mut self, field: &str, given: &str, chars_max: usize) -> String {
-        self.check_and_normalize(field, given, 0..=chars_max, input::text::normalize_lines)
+    /// Does the same as [`check_and_normalize_name`](Self::check_and_normalize_name) for a text that may have several
+    /// lines.
+    pub fn check_and_normalize_multiline(&mut self, field: &str, given: &str, chars_max: usize) -> String {
+        self.check_and_normalize(field, given, 0..=chars_max, input::text::normalize_multiline)
     }
 
     fn check_and_normalize(
@@ -186,7 +187,7 @@ impl Violations {
         // `count` is in visible characters, each of which may consist of many code points.
         let count = input::text::grapheme_count(&text);
         let code_points = text.chars().count();
-        let code_points_max = max * CODE_POINTS_PER_CHAR;
+        let code_points_max = max * CODE_POINTS_PER_CHAR_MAX;
         if !(min..=max).contains(&count) {
             self.push(field, RangeUnit::Chars.describe_violation(min..=max, count));
         } else if code_points > code_points_max {
@@ -324,7 +325,7 @@ mod tests {
     fn fields(check: impl FnOnce(&mut Violations)) -> Vec<String> {
         let mut violations = Violations::with_prefix("items[3].");
         check(&mut violations);
-        match violations.finish(()) {
+        match violations.into_result(()) {
             Ok(()) => Vec::new(),
             Err(Error::Invalid(found)) => found.into_iter().map(|one| one.field).collect(),
             Err(other) => panic!("{other}"),
@@ -343,9 +344,12 @@ mod tests {
             assert_eq!(fields(|v| v.check_topic("topic", topic)), ["items[3].topic"], "{topic}");
         }
         for namespace in ["Upper", "a_b", &"x".repeat(65)] {
-            assert_eq!(fields(|v| drop(v.check_namespace("namespace", namespace.into()))), ["items[3].namespace"]);
+            assert_eq!(
+                fields(|v| drop(v.check_namespace_or_default("namespace", namespace.into()))),
+                ["items[3].namespace"]
+            );
         }
-        assert_eq!(Violations::new().check_namespace("namespace", String::new()), "default");
+        assert_eq!(Violations::new().check_namespace_or_default("namespace", String::new()), "default");
     }
 
     /// Fails if `reject_reserved_name` compares the whole name with the prefix.
@@ -389,7 +393,7 @@ mod tests {
         let taken = |text: &str| {
             let mut violations = Violations::new();
             let id = violations.parse_request_id("request_id", text);
-            violations.finish(id).expect(text)
+            violations.into_result(id).expect(text)
         };
         assert!(taken("").is_empty());
         for text in ["019a9d3c-5b4e-7c3a-9d2f-0a1b2c3d4e5f", "550e8400-e29b-41d4-a716-446655440000"] {
@@ -414,7 +418,7 @@ mod tests {
                 v.check_executor_name("executor", &text);
                 v.check_shard_key("shard_key", &text);
                 drop(v.parse_request_id("request_id", &text));
-                drop(v.check_namespace("namespace", text.clone()));
+                drop(v.check_namespace_or_default("namespace", text.clone()));
                 v.check_labels("labels", &[(text.clone(), text.clone())].into());
             });
             prop_assert!(truncate_error(text).chars().count() <= ERROR_CHARS_MAX);

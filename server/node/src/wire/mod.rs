@@ -12,7 +12,7 @@ mod views;
 
 pub use retry::RetryHorizon;
 pub use scalars::{
-    MillisRange, delay_from_proto, delay_to_proto, fencing_token_from_proto, fencing_token_to_proto,
+    DurationBoundsMs, delay_from_proto, delay_to_proto, fencing_token_from_proto, fencing_token_to_proto,
     local_time_from_proto, timestamp_from_proto, timestamp_to_proto,
 };
 pub use views::{

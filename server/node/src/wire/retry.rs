@@ -32,17 +32,17 @@ impl Error {
             Error::NoQuorum { .. } => (RetryHorizon::UntilNewLeader, ms(200)),
             Error::NotMember | Error::OutcomeUnknown { .. } | Error::ShuttingDown => (RetryHorizon::ForSeconds, ms(50)),
             Error::Overloaded { retry_after, .. } => (RetryHorizon::ForSeconds, *retry_after),
-            Error::TooManyTries { retry_after }
+            Error::TooManyWrongPasswords { retry_after }
             | Error::QuotaExceeded { exceeded: ExceededQuota::Rate { retry_after, .. }, .. } => {
                 (RetryHorizon::Indefinitely, *retry_after)
             }
-            Error::PaymentNotReached { .. } | Error::UpgradeUnfinished { .. } => {
+            Error::PaymentProviderNotReached { .. } | Error::UpgradeUnfinished { .. } => {
                 (RetryHorizon::Indefinitely, ms(1_000))
             }
             // `ClockHeld`: the leader's clock has jumped, and no majority confirms it.
             Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Indefinitely, ms(1_000)),
             Error::DiskLow { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
-            Error::Domain { refusal, .. } => match refusal.reason() {
+            Error::BusinessRefused { refusal, .. } => match refusal.reason() {
                 domain::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),
                 domain::Reason::TerminalLocked => (RetryHorizon::Indefinitely, ms(refusal.lock_remaining_ms)),
                 _ => return None,
@@ -51,8 +51,8 @@ impl Error {
             Error::Remote(status) => (remote_retry_horizon(status)?, Duration::ZERO),
             Error::Invalid(_) | Error::Refused { .. } | Error::WrongState { .. } => return None,
             Error::Unauthenticated { .. }
-            | Error::Denied { .. }
-            | Error::Forbidden { .. }
+            | Error::RoleDenied { .. }
+            | Error::ResourceDenied { .. }
             | Error::TopicDenied { .. }
             | Error::RightDenied { .. } => return None,
             Error::NotConfigured { .. } | Error::NoPayloadKey { .. } | Error::QuotaExceeded { .. } => return None,

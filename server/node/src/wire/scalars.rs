@@ -1,6 +1,6 @@
 //! Converts timestamps, durations and fencing tokens.
 
-use scheduler::command::{LocalTime, Token};
+use scheduler::command::{FencingToken, LocalTime};
 use scheduler::time::{Delay, Timestamp};
 
 use crate::time::zones::TimeZones;
@@ -59,14 +59,14 @@ pub fn delay_to_proto(delay: Delay) -> prost_types::Duration {
 
 /// The inclusive bounds of a duration, in milliseconds.
 #[derive(Clone, Copy, Debug)]
-pub struct MillisRange(pub u64, pub u64);
+pub struct DurationBoundsMs(pub u64, pub u64);
 
 /// Converts a duration of a request, and rounds it up to a whole millisecond.
 pub fn delay_from_proto(
     violations: &mut Violations,
     field: &str,
     given: &prost_types::Duration,
-    range: MillisRange,
+    range: DurationBoundsMs,
 ) -> Delay {
     let ms = match (u64::try_from(given.seconds), u64::try_from(given.nanos)) {
         (Ok(seconds), Ok(nanos)) if nanos < 1_000_000_000 => {
@@ -87,13 +87,13 @@ pub fn delay_from_proto(
 }
 
 /// Converts a fencing token to its protocol type.
-pub fn fencing_token_to_proto(token: Token) -> proto::v1::FencingToken {
+pub fn fencing_token_to_proto(token: FencingToken) -> proto::v1::FencingToken {
     proto::v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
 /// Converts a fencing token of a request.
-pub fn fencing_token_from_proto(token: proto::v1::FencingToken) -> Token {
-    Token { epoch: token.epoch, term: token.term, counter: token.counter }
+pub fn fencing_token_from_proto(token: proto::v1::FencingToken) -> FencingToken {
+    FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
 #[cfg(test)]
@@ -105,7 +105,7 @@ mod tests {
     fn at(seconds: i64, nanos: i32) -> Result<u64, ()> {
         let mut violations = Violations::new();
         let found = timestamp_from_proto(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
-        violations.finish(found.as_millis()).map_err(drop)
+        violations.into_result(found.as_millis()).map_err(drop)
     }
 
     #[test]
@@ -123,14 +123,14 @@ mod tests {
             let mut violations = Violations::new();
             let there = timestamp_to_proto(Timestamp::from_millis(ms));
             prop_assert_eq!(timestamp_from_proto(&mut violations, "at", &there).as_millis(), ms);
-            prop_assert!(violations.finish(()).is_ok());
+            prop_assert!(violations.into_result(()).is_ok());
         }
 
         #[test]
         fn no_number_makes_it_panic(seconds in any::<i64>(), nanos in any::<i32>()) {
             let mut violations = Violations::new();
             timestamp_from_proto(&mut violations, "at", &prost_types::Timestamp { seconds, nanos });
-            delay_from_proto(&mut violations, "for", &prost_types::Duration { seconds, nanos }, MillisRange(0, u64::MAX));
+            delay_from_proto(&mut violations, "for", &prost_types::Duration { seconds, nanos }, DurationBoundsMs(0, u64::MAX));
         }
     }
 }

@@ -62,7 +62,7 @@ impl Violations {
 
 /// Does the same as [`Violations::check_traceparent`], for a request whose other fields are checked elsewhere.
 pub fn check_traceparent(text: &str) -> Result<String, Error> {
-    Violations::collect(|violations| violations.check_traceparent(text))
+    Violations::run_checks(|violations| violations.check_traceparent(text))
 }
 
 #[cfg(test)]

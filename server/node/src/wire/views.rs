@@ -7,7 +7,7 @@ use proto::v1;
 use scheduler::command;
 use scheduler::dispatcher::{LateCause, LateTrigger, WorkProgress};
 use scheduler::record::links::Dependency;
-use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
+use scheduler::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 
 use super::{delay_to_proto, fencing_token_to_proto, timestamp_to_proto};
 use crate::error::Error;
@@ -27,8 +27,8 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
         attempt: receipt.attempt,
         token: receipt.token.map(fencing_token_to_proto),
         execution: match (receipt.outcome, receipt.attempt) {
-            (Outcome::Aborted, 0) => v1::Execution::NeverDelivered,
-            (Outcome::Aborted, _) => v1::Execution::MayHaveRun,
+            (TriggerStatus::Aborted, 0) => v1::Execution::NeverDelivered,
+            (TriggerStatus::Aborted, _) => v1::Execution::MayHaveRun,
             _ => v1::Execution::Unspecified,
         } as i32,
     }
@@ -64,8 +64,8 @@ pub fn late_trigger_to_proto(node: u64, partition: u32, late: &LateTrigger) -> a
         topic: late.topic.name.to_string(),
         id: late.id.to_string(),
         due: Some(timestamp_to_proto(late.due)),
-        until: Some(timestamp_to_proto(late.late_until)),
-        late: Some(delay_to_proto(late.late_until.since(late.due))),
+        until: Some(timestamp_to_proto(late.lateness_ended_at)),
+        late: Some(delay_to_proto(late.lateness_ended_at.since(late.due))),
         cause: cause as i32,
         detail: late.detail.into(),
     }
@@ -96,7 +96,7 @@ pub fn schedule_response(
     // with the same id.
     let (stored, replayed, local, existed) = match reply {
         Reply::Scheduled { receipt, replayed, local_time: local } => (receipt, replayed, local, false),
-        Reply::Existed { receipt, replayed, local_time: local } => (receipt, replayed, local, true),
+        Reply::KeptOrReplaced { receipt, replayed, local_time: local } => (receipt, replayed, local, true),
         other => return Err(crate::error::unexpected_reply("Schedule", other)),
     };
     Ok(v1::ScheduleResponse {
@@ -113,27 +113,27 @@ pub fn schedule_response(
 }
 
 /// Returns the public state for an outcome.
-pub fn trigger_state_to_proto(outcome: Outcome) -> v1::TriggerState {
+pub fn trigger_state_to_proto(outcome: TriggerStatus) -> v1::TriggerState {
     match outcome {
-        Outcome::Scheduled => v1::TriggerState::Scheduled,
+        TriggerStatus::Scheduled => v1::TriggerState::Scheduled,
         // The API has no state for a trigger that waits for its next attempt. It counts as fired.
-        Outcome::Fired | Outcome::Retrying => v1::TriggerState::Fired,
-        Outcome::Completed => v1::TriggerState::Completed,
-        Outcome::Cancelled => v1::TriggerState::Cancelled,
-        Outcome::DeadLettered => v1::TriggerState::DeadLettered,
-        Outcome::Aborted => v1::TriggerState::Aborted,
+        TriggerStatus::Fired | TriggerStatus::Retrying => v1::TriggerState::Fired,
+        TriggerStatus::Completed => v1::TriggerState::Completed,
+        TriggerStatus::Cancelled => v1::TriggerState::Cancelled,
+        TriggerStatus::DeadLettered => v1::TriggerState::DeadLettered,
+        TriggerStatus::Aborted => v1::TriggerState::Aborted,
     }
 }
 
-fn outcome_to_proto(outcome: Outcome) -> v1::Outcome {
+fn outcome_to_proto(outcome: TriggerStatus) -> v1::Outcome {
     match outcome {
-        Outcome::Scheduled => v1::Outcome::Scheduled,
-        Outcome::Fired => v1::Outcome::Fired,
-        Outcome::Completed => v1::Outcome::Completed,
-        Outcome::Cancelled => v1::Outcome::Cancelled,
-        Outcome::DeadLettered => v1::Outcome::DeadLettered,
-        Outcome::Retrying => v1::Outcome::Retrying,
-        Outcome::Aborted => v1::Outcome::Aborted,
+        TriggerStatus::Scheduled => v1::Outcome::Scheduled,
+        TriggerStatus::Fired => v1::Outcome::Fired,
+        TriggerStatus::Completed => v1::Outcome::Completed,
+        TriggerStatus::Cancelled => v1::Outcome::Cancelled,
+        TriggerStatus::DeadLettered => v1::Outcome::DeadLettered,
+        TriggerStatus::Retrying => v1::Outcome::Retrying,
+        TriggerStatus::Aborted => v1::Outcome::Aborted,
     }
 }
 

@@ -16,8 +16,8 @@ use axum::http::{HeaderMap, header::ACCEPT_LANGUAGE};
 use axum::response::Response;
 use axum::routing::{get, post};
 use pages::{
-    CodeView, ConfirmView, Failure, FieldError, FieldProblem, GiftState, GiftView, Language, Page, ProductView,
-    TransferField, TransferView, paths,
+    CodeView, ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, GiftState, GiftView, Language, Page,
+    ProductView, TransferField, TransferView, paths,
 };
 use parking_lot::{Mutex, MutexGuard};
 
@@ -57,7 +57,7 @@ impl House {
             .route(paths::GIFT, get(show))
             .route(paths::ACCEPT, post(accept))
             .route(paths::TRANSFER, get(form).post(look))
-            .route(paths::CONFIRM, post(transfer))
+            .route(paths::CONFIRM_TRANSFER, post(transfer))
             .route("/", get(index))
             .route("/changes", get(async |State(house): State<House>| house.changes().join("\n")))
             .with_state(self)
@@ -130,10 +130,10 @@ async fn show(Visit { house, token, language }: Visit) -> Response {
     let mut rooms = house.rooms();
     let nonce = rooms.nonce();
     let failure = match token.as_str() {
-        "busy" => Failure::TooManyRequests { retry_after_s: 30 },
-        "down" => Failure::Unavailable { retry_after_s: 5 },
-        "malformed" => Failure::BadRequest,
-        _ => Failure::NotFound,
+        "busy" => ErrorPageKind::TooManyRequests { retry_after_s: 30 },
+        "down" => ErrorPageKind::Unavailable { retry_after_s: 5 },
+        "malformed" => ErrorPageKind::BadRequest,
+        _ => ErrorPageKind::NotFound,
     };
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
         return respond(pages::render_failure("달빛 상점", language, failure));
@@ -146,10 +146,10 @@ async fn accept(Visit { house, token, language }: Visit, body: Bytes) -> Respons
     let fresh = rooms.spend(&fields(&body));
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get_mut(token.as_str()) else {
-        return respond(pages::render_failure("달빛 상점", language, Failure::NotFound));
+        return respond(pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound));
     };
     if !fresh {
-        let notice = Some(pages::Notice::StaleForm);
+        let notice = Some(pages::NoChangeNotice::StaleForm);
         return respond(pages::render_gift(&GiftView { language, nonce, notice, ..gift.clone() }).unwrap());
     }
     if let GiftState::Arrived { expires_at } = gift.state {
@@ -175,7 +175,7 @@ fn write(
 ) -> Page {
     let nonce = rooms.nonce();
     let Some(gift) = rooms.gifts.get(token) else {
-        return pages::render_failure("달빛 상점", language, Failure::NotFound);
+        return pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound);
     };
     let text = |name: &str| typed.get(name).cloned().unwrap_or_default();
     let view = TransferView {
@@ -197,7 +197,7 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     let typed = fields(&body);
     let mut rooms = house.rooms();
     let Some(gift) = rooms.gifts.get(token.as_str()) else {
-        return respond(pages::render_failure("달빛 상점", language, Failure::NotFound));
+        return respond(pages::render_failure("달빛 상점", language, ErrorPageKind::NotFound));
     };
     let product = gift.product.clone();
     if typed.contains_key(paths::EDIT_FIELD) {
@@ -220,7 +220,7 @@ async fn look(Visit { house, token, language }: Visit, body: Bytes) -> Response 
     let (name, contact, nonce) = (name.into(), contact.into(), rooms.nonce());
     let base = paths::BASE.into();
     respond(
-        pages::render_transfer_confirmation(&ConfirmView {
+        pages::render_transfer_confirmation(&ConfirmTransferView {
             token,
             base_url: base,
             seller: "달빛 상점".into(),

@@ -20,7 +20,7 @@ const SHOWN_FIELDS: &[&str] = &[
 ];
 
 /// Returns the text of a single value, or `None` if it is hidden or is a message with fields of its own.
-pub(super) fn value_text(field: &FieldDescriptor, value: &Value) -> Option<String> {
+pub(super) fn scalar_text_unless_hidden(field: &FieldDescriptor, value: &Value) -> Option<String> {
     match value {
         Value::String(_) if is_personal(field) => Some("*".to_owned()),
         Value::String(text) if is_shown(field) => Some(quote_if_needed(text)),

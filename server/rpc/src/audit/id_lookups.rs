@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use domain::{gift, sale};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -21,18 +21,28 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl AuditLog {
     /// Adds the user that a request names to the entry's subject.
-    pub(super) async fn add_user_to_subject(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
+    pub(super) async fn add_user_to_subject(
+        &self,
+        entry: &mut AuditEntry,
+        request: &DynamicMessage,
+        call: CallContext,
+    ) {
         let Some((namespace, user)) = namespace_and_field(request, "bosingak.user.", &["user", "login"]) else {
             return;
         };
-        let call = Call::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4));
+        let call = CallContext::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4));
         if let Some(id) = self.commerce.find_user_id(&namespace, &user, call).await {
             format!("{} user={id}", entry.subject).trim_start().clone_into(&mut entry.subject);
         }
     }
 
     /// Adds the voucher or gift that a request names by its code to the entry's subject.
-    pub(super) async fn add_voucher_to_subject(&self, entry: &mut AuditEntry, request: &DynamicMessage, call: Call) {
+    pub(super) async fn add_voucher_to_subject(
+        &self,
+        entry: &mut AuditEntry,
+        request: &DynamicMessage,
+        call: CallContext,
+    ) {
         let Some((namespace, code)) = namespace_and_field(request, "bosingak.sale.", &["code"]) else { return };
         let (Ok(parsed_code), Ok(voucher_hash)) =
             (crate::codes::parse_code_field(&code), self.commerce.voucher_code_hash(&namespace, &code))
@@ -43,7 +53,11 @@ impl AuditLog {
         let Ok(gift_hash) = self.commerce.gift_code_hash(&namespace, &code) else { return };
         let query = CodeLookupQuery { namespace, voucher_hash, gift_hash };
         let find = || {
-            self.node.query_partition(partition, &query, Call::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4)))
+            self.node.query_partition(
+                partition,
+                &query,
+                CallContext::with_timeout(LOOKUP_TIMEOUT.min(call.time_left() / 4)),
+            )
         };
         let mut found = find().await;
         if found.as_ref().is_ok_and(String::is_empty) {
@@ -78,17 +92,17 @@ impl Query for CodeLookupQuery {
 
     async fn run(&self, replica: &Replica) -> Result<String, Error> {
         if let Some(gift) =
-            replica.point_read_local(|rows| gift::get_by_code_hash(rows, &self.namespace, &self.gift_hash))?
+            replica.small_read_local(|rows| gift::get_by_code_hash(rows, &self.namespace, &self.gift_hash))?
         {
             return Ok(format!("gift_id={}", gift.id));
         }
-        let found = replica.point_read_local(|rows| {
+        let found = replica.small_read_local(|rows| {
             match sale::voucher_by_code_hash(rows, &self.namespace, &self.voucher_hash)? {
-                None => sale::FoundVoucher::find_by_replaced_code(rows, &self.namespace, &self.voucher_hash),
+                None => sale::VoucherWithOrder::find_by_replaced_code(rows, &self.namespace, &self.voucher_hash),
                 found => Ok(found),
             }
         })?;
-        Ok(found.map_or_else(String::new, |sale::FoundVoucher { order, voucher_index, .. }| {
+        Ok(found.map_or_else(String::new, |sale::VoucherWithOrder { order, voucher_index, .. }| {
             format!("sale_id={} order_id={} voucher={}", order.sale, order.id, voucher_index + 1)
         }))
     }

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use parking_lot::Mutex;
 use prost::Name;
@@ -37,7 +37,7 @@ use tokio::sync::Notify;
 use tonic::Status;
 
 pub use pending::copy_pending_entries;
-pub use request_audit::{RequestAudit, StreamTotals};
+pub use request_audit::{AuditedStreamTotals, RequestAudit};
 pub(crate) use undeclared::{FailureReason, undeclared_method_to_audit};
 
 use crate::auth::caller::Caller;
@@ -78,7 +78,7 @@ struct RetryQueue {
 crate::handler!(AuditLog: AuditService);
 
 /// Returns whether this node audits a declared call.
-pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: Call) -> bool {
+pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: CallContext) -> bool {
     let is_sensitive_change = declared.service.ends_with(".TopicService")
         || declared.service.ends_with(".NamespaceService")
         || matches!(declared.name, "ApplyBulk" | "BlockUser" | "EraseUser" | "EraseGiftData" | "SetGiftRetention")
@@ -92,10 +92,10 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
             "ListAudit" | "PreviewBulk" | "BeginSend" | "BatchBeginSend" | "ReportMail" | "Wait"
         ),
         // Staff are the roles `marketer` and `support`. Their imports call `Get` for every trigger.
-        _ if caller.is_staff() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
+        _ if caller.is_marketer_or_support() => !matches!(declared.name, "Get" | "Wait" | "PreviewBulk"),
         // The node that first received a forwarded call audits it.
         Caller::Node(_) => false,
-        Caller::Anonymous if call.is_forwarded() => false,
+        Caller::NoKeyRequired if call.is_forwarded() => false,
         _ => is_sensitive_change && declared.verb != "GET",
     };
     // A call that the role `reader` may make reads no personal data, and is never audited.
@@ -105,7 +105,7 @@ pub(crate) fn is_audited(declared: &proto::calls::Call, caller: &Caller, call: C
 impl AuditLog {
     /// Returns the audit log of a node, and sends its pending entries until the node stops.
     pub(crate) fn new(node: Node, commerce: Arc<dyn CommerceLookups>) -> AuditLog {
-        node.queries().serve::<id_lookups::CodeLookupQuery>();
+        node.queries().register::<id_lookups::CodeLookupQuery>();
         let pending = Mutex::new(PendingEntries::open(&node.config().data_dir, PENDING_ENTRIES_MAX));
         let retry_queue = Arc::new(RetryQueue { pending, entry_added: Notify::new(), next_time_ms: AtomicU64::new(0) });
         let log = AuditLog { node, commerce, retry_queue, shop_return_limits: Arc::default() };
@@ -123,13 +123,13 @@ impl AuditLog {
     pub(crate) async fn run_audited<T>(
         &self,
         entry: AuditEntry,
-        call: Call,
+        call: CallContext,
         answer: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        let entry = self.write_audit(entry, call.time_left() / 2).await;
+        let entry = self.log_and_store_entry(entry, call.time_left() / 2).await;
         let answer = answer.await;
         let outcome = outcome_of_call(&answer);
-        self.write_audit(AuditEntry { outcome, ..entry }, call.time_left() / 2).await;
+        self.log_and_store_entry(AuditEntry { outcome, ..entry }, call.time_left() / 2).await;
         answer
     }
 
@@ -139,19 +139,26 @@ impl AuditLog {
         &self,
         handler: &CallHandler,
         request: Bytes,
-        calls: &[Arc<CallHandler>],
-        call: Call,
+        all_handlers: &[Arc<CallHandler>],
+        call: CallContext,
     ) -> AuditEntry {
         let Some(request) = decode_dynamic(handler.declaration.request, request) else { return AuditEntry::default() };
-        let mut entry =
-            subject::entry_for_request(&request, self.read_old_and_new_record(&request, calls, call).await.as_ref());
+        let mut entry = subject::entry_for_request(
+            &request,
+            self.read_old_and_new_record(&request, all_handlers, call).await.as_ref(),
+        );
         self.add_user_to_subject(&mut entry, &request, call).await;
         self.add_voucher_to_subject(&mut entry, &request, call).await;
         entry
     }
 
     /// Adds the caller and this node to an entry.
-    pub(crate) fn with_caller(&self, caller: &Caller, address: Option<IpAddr>, details: AuditEntry) -> AuditEntry {
+    pub(crate) fn entry_with_caller_and_node(
+        &self,
+        caller: &Caller,
+        address: Option<IpAddr>,
+        details: AuditEntry,
+    ) -> AuditEntry {
         AuditEntry {
             key_id: caller.key_id().to_owned(),
             address: address.map(|address| address.to_string()).unwrap_or_default(),
@@ -162,8 +169,8 @@ impl AuditLog {
 
     /// Writes to the node's text log, and to partition 0 now or later. Returns the entry with its time, and with its
     /// sequence number if partition 0 has stored it.
-    async fn write_audit(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
-        write_to_node_log(&entry);
+    async fn log_and_store_entry(&self, mut entry: AuditEntry, timeout: Duration) -> AuditEntry {
+        write_to_text_log(&entry);
         let began_ms = self.node.clock().wall_time().as_millis();
         // An entry with a time but no number is still pending on this node. The version with its outcome must replace
         // it there, instead of going to partition 0 directly.
@@ -196,7 +203,10 @@ impl AuditLog {
 
     /// Returns the entry as partition 0 has stored it, or `None` if that has not confirmed it in time.
     async fn send_to_leader(&self, entry: &AuditEntry, timeout: Duration) -> Option<AuditEntry> {
-        let written = self.call_leader(WriteAuditRequest { entry: Some(entry.clone()) }, Call::with_timeout(timeout));
+        let written = self.handle_or_forward_to_leader(
+            WriteAuditRequest { entry: Some(entry.clone()) },
+            CallContext::with_timeout(timeout),
+        );
         tokio::time::timeout(timeout, written).await.ok()?.ok()?.entry
     }
 
@@ -224,7 +234,7 @@ impl AuditLog {
     }
 }
 
-fn write_to_node_log(entry: &AuditEntry) {
+fn write_to_text_log(entry: &AuditEntry) {
     let AuditEntry { key_id, address, method, subject, reason, operator, outcome, .. } = entry;
     tracing::info!(target: LOG_TARGET, key = key_id, address, method, subject, reason, operator, outcome, "audit");
 }
@@ -234,7 +244,7 @@ fn decode_dynamic(type_name: &str, request: Bytes) -> Option<DynamicMessage> {
     DynamicMessage::decode(protojson::message_descriptor(type_name).ok()?, request).ok()
 }
 
-fn to_dynamic<M: Name>(message: &M) -> Option<DynamicMessage> {
+fn to_dynamic_message<M: Name>(message: &M) -> Option<DynamicMessage> {
     decode_dynamic(&M::full_name(), message.encode_to_vec().into())
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use prost::{Message, Name};
 use proto::calls::Request;
@@ -17,7 +17,7 @@ use proto::v1::{LocalTimePolicy, Priority};
 use protojson::prost_reflect::{DynamicMessage, ReflectMessage};
 
 use super::subject::Replacement;
-use super::{AuditLog, to_dynamic};
+use super::{AuditLog, to_dynamic_message};
 use crate::calls::CallHandler;
 
 /// The timeout of the read. Without a result, the entry summarizes the request.
@@ -28,8 +28,8 @@ impl AuditLog {
     pub(super) async fn read_old_and_new_record(
         &self,
         request: &DynamicMessage,
-        calls: &[Arc<CallHandler>],
-        call: Call,
+        handlers: &[Arc<CallHandler>],
+        call: CallContext,
     ) -> Option<Replacement> {
         match request.descriptor().name() {
             "PutSaleRequest" => {
@@ -40,7 +40,7 @@ impl AuditLog {
                     sale_id: after.id.clone(),
                     ..Default::default()
                 };
-                let before = read_stored(calls, get, call)
+                let before = read_stored(handlers, get, call)
                     .await?
                     .sale
                     .and_then(|sale| self.commerce.normalized_sale_settings(sale));
@@ -50,7 +50,7 @@ impl AuditLog {
                 let mut put: PutProductRequest = request.transcode_to().ok()?;
                 let after = self.commerce.normalized_product_settings(put.product.take()?);
                 let get = GetProductRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::from_records(read_stored(calls, get, call).await?.product, after, |product| {
+                Replacement::from_records(read_stored(handlers, get, call).await?.product, after, |product| {
                     PutProductRequest { product: Some(Product { version: 0, ..product }), ..put.clone() }
                 })
             }
@@ -58,7 +58,7 @@ impl AuditLog {
                 let mut put: PutSeriesRequest = request.transcode_to().ok()?;
                 let after = with_defaults(put.series.take()?);
                 let get = GetSeriesRequest { namespace: put.namespace.clone(), id: after.id.clone() };
-                Replacement::from_records(read_stored(calls, get, call).await?.series, after, |series| {
+                Replacement::from_records(read_stored(handlers, get, call).await?.series, after, |series| {
                     PutSeriesRequest { series: Some(Series { status: None, ..series }), ..put.clone() }
                 })
             }
@@ -67,7 +67,7 @@ impl AuditLog {
                 let after = std::mem::take(&mut put.days);
                 // Year 0 returns the added days of all years.
                 let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
-                let before = read_stored(calls, get, call).await?.calendar;
+                let before = read_stored(handlers, get, call).await?.calendar;
                 let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());
                 Replacement::from_records(before, after, |days| PutCalendarRequest { days, ..put.clone() })
             }
@@ -79,8 +79,8 @@ impl AuditLog {
 impl Replacement {
     /// Wraps both versions of a record in the same kind of request, so that they can be compared field by field.
     fn from_records<T, R: Name>(before: Option<T>, after: T, to_request: impl Fn(T) -> R) -> Option<Replacement> {
-        let before = before.and_then(|before| to_dynamic(&to_request(before)));
-        Some(Replacement { before, after: to_dynamic(&to_request(after))? })
+        let before = before.and_then(|before| to_dynamic_message(&to_request(before)));
+        Some(Replacement { before, after: to_dynamic_message(&to_request(after))? })
     }
 }
 
@@ -103,10 +103,11 @@ fn with_defaults(mut series: Series) -> Series {
 }
 
 /// Makes a call. Returns an empty response if the record does not exist, and `None` after any other error.
-async fn read_stored<R: Request>(calls: &[Arc<CallHandler>], request: R, call: Call) -> Option<R::Response> {
-    let handler = calls.iter().find(|handler| handler.declaration.path == R::CALL.path)?;
+async fn read_stored<R: Request>(handlers: &[Arc<CallHandler>], request: R, call: CallContext) -> Option<R::Response> {
+    let handler = handlers.iter().find(|handler| handler.declaration.path == R::CALL.path)?;
     let timeout = READ_TIMEOUT.min(call.time_left() / 4);
-    let answer = handler.answer(request.encode_to_vec().into(), Call::with_timeout(timeout));
+    let answer =
+        handler.answer_without_caller_check(request.encode_to_vec().into(), CallContext::with_timeout(timeout));
     let is_missing = |error: Error| tonic::Status::from(error).code() == tonic::Code::NotFound;
     match tokio::time::timeout(timeout, answer).await.ok()? {
         Ok(response) => R::Response::decode(response).ok(),

@@ -14,7 +14,7 @@ use tokio::sync::OnceCell;
 
 use super::fields::quote_if_needed;
 use super::subject::{self, DistinctValues};
-use super::{AuditLog, OUTCOME_OK, WRITE_TIMEOUT, to_dynamic};
+use super::{AuditLog, OUTCOME_OK, WRITE_TIMEOUT, to_dynamic_message};
 
 /// The audit entry of a request. If the request is not audited, its methods do nothing.
 #[derive(Clone, Default)]
@@ -47,26 +47,31 @@ impl RequestAudit {
     pub async fn write_batch_entry(&self, request: &impl Name, unreadable: usize) {
         if self.0.is_some() {
             // `None`: the request is not compared with a stored record that it replaces.
-            let fields = to_dynamic(request)
+            let fields = to_dynamic_message(request)
                 .map(|request| subject::entry_for_request(&request, None).subject)
                 .unwrap_or_default();
             let unreadable = if unreadable == 0 { String::new() } else { format!("unreadable=({unreadable})") };
-            self.write_once(&[&fields, &unreadable]).await;
+            self.write_entry_unless_written(&[&fields, &unreadable]).await;
         }
     }
 
     /// Writes the entry, unless that was done before, and returns it.
-    pub(super) async fn write_once(&self, subject_parts: &[&str]) -> Option<AuditEntry> {
+    pub(super) async fn write_entry_unless_written(&self, subject_parts: &[&str]) -> Option<AuditEntry> {
         let EntryWriter { log, draft, written_entry } = self.0.as_deref()?;
         let parts = subject_parts.iter().filter(|part| !part.is_empty());
         let subject = parts.fold(draft.subject.clone(), |subject, part| format!("{subject} {part}"));
         let entry = AuditEntry { subject, ..draft.clone() };
-        Some(written_entry.get_or_init(|| log.write_audit(entry, WRITE_TIMEOUT)).await.clone())
+        Some(written_entry.get_or_init(|| log.log_and_store_entry(entry, WRITE_TIMEOUT)).await.clone())
     }
 
     /// Returns a counter for the items of a stream.
-    pub fn into_stream_totals(self) -> StreamTotals {
-        StreamTotals { audit: self, items: 0, namespaces: DistinctValues::default(), topics: DistinctValues::default() }
+    pub fn into_stream_totals(self) -> AuditedStreamTotals {
+        AuditedStreamTotals {
+            audit: self,
+            items: 0,
+            namespaces: DistinctValues::default(),
+            topics: DistinctValues::default(),
+        }
     }
 }
 
@@ -79,14 +84,14 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestAudit {
 }
 
 /// The totals of a stream of triggers. They are written as a second entry when this is dropped.
-pub struct StreamTotals {
+pub struct AuditedStreamTotals {
     audit: RequestAudit,
     items: u64,
     namespaces: DistinctValues,
     topics: DistinctValues,
 }
 
-impl StreamTotals {
+impl AuditedStreamTotals {
     /// Counts an item.
     pub fn count_item(&mut self, item: Option<&ScheduleRequest>) {
         if let Some(item) = item.filter(|_| self.audit.0.is_some()) {
@@ -97,7 +102,7 @@ impl StreamTotals {
     }
 }
 
-impl Drop for StreamTotals {
+impl Drop for AuditedStreamTotals {
     fn drop(&mut self) {
         let Some(entry) = self.audit.0.take().filter(|_| self.items > 0) else { return };
         let items = self.items;
@@ -106,7 +111,7 @@ impl Drop for StreamTotals {
         let subject = format!("items=({items}) items[*].namespace={namespaces} items[*].topic={topics}");
         let totals = AuditEntry { subject, outcome: OUTCOME_OK.to_owned(), ..entry.draft.clone() };
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(async move { entry.log.write_audit(totals, WRITE_TIMEOUT).await });
+            runtime.spawn(async move { entry.log.log_and_store_entry(totals, WRITE_TIMEOUT).await });
         }
     }
 }

@@ -7,14 +7,14 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use parking_lot::Mutex;
 use prost::Message;
 use proto::admin::v1::AuditEntry;
 use proto::sale::v1::ReturnVoucherResponse;
 
-use super::{AuditLog, OUTCOME_OK, outcome_of_call, write_to_node_log};
+use super::{AuditLog, OUTCOME_OK, outcome_of_call, write_to_text_log};
 
 /// The most returns without effect that a node stores for a key in one day.
 const DAILY_NO_OP_RETURNS_MAX: u32 = 100;
@@ -52,7 +52,7 @@ impl AuditLog {
     pub(crate) async fn run_audited_shop_return(
         &self,
         entry: AuditEntry,
-        call: Call,
+        call: CallContext,
         answer: impl Future<Output = Result<Bytes, Error>>,
     ) -> Result<Bytes, Error> {
         let key_id = entry.key_id.clone();
@@ -64,12 +64,13 @@ impl AuditLog {
             }
             return answer;
         }
-        write_to_node_log(&entry);
+        write_to_text_log(&entry);
         let answer = answer.await;
         if has_undone_use(&answer) {
-            self.write_audit(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2).await;
+            self.log_and_store_entry(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2)
+                .await;
         } else {
-            write_to_node_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
+            write_to_text_log(&AuditEntry { outcome: outcome_of_call(&answer), ..entry });
         }
         answer
     }

@@ -1,6 +1,6 @@
 //! Stores and lists audit entries on the leader of partition 0.
 
-use domain::audit::{self, Audit, Entry};
+use domain::audit::{self, AuditBusiness, Entry};
 use node::error::Error;
 use node::validate::Violations;
 use node::wire::{timestamp_from_proto, timestamp_to_proto};
@@ -21,7 +21,7 @@ impl LeaderHandler<v1::WriteAuditRequest> for AuditLog {
             message.entry.unwrap_or_default();
         let mut violations = Violations::new();
         let time = time.map_or(0, |time| timestamp_from_proto(&mut violations, "entry.time", &time).as_millis());
-        let entry = violations.finish(Entry {
+        let entry = violations.into_result(Entry {
             time,
             number,
             key_id,
@@ -34,7 +34,7 @@ impl LeaderHandler<v1::WriteAuditRequest> for AuditLog {
             outcome,
         })?;
         let command = audit::WriteEntry { entry, retention_ms: self.audit_retention_ms() };
-        let written = context.replica.commit_even_if_disk_low::<Audit>(context.namespace, command).await?;
+        let written = context.replica.commit_even_if_disk_low::<AuditBusiness>(context.namespace, command).await?;
         Ok(v1::WriteAuditResponse { entry: Some(entry_to_proto(written.answer)) })
     }
 }
@@ -53,7 +53,7 @@ impl LeaderHandler<v1::ListAuditRequest> for AuditLog {
         violations.require(page_start.is_some() || message.page_token.is_empty(), "page_token", || {
             "expected the next_page_token of the previous page".into()
         });
-        violations.finish(())?;
+        violations.into_result(())?;
         let retained_from = context.replica.current_time().as_millis().saturating_sub(self.audit_retention_ms());
         // Entries are ordered by (time, number). One more entry than fits is read, to find the start of the next page.
         let from = (since.max(retained_from), 0).max(page_start.unwrap_or_default());

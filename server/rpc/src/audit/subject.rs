@@ -15,7 +15,7 @@ use input::text::truncate;
 use proto::admin::v1::AuditEntry;
 use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Value};
 
-use super::fields::{TEXT_CHARS_MAX, quote_if_needed, shows_map_entries, value_text};
+use super::fields::{TEXT_CHARS_MAX, quote_if_needed, scalar_text_unless_hidden, shows_map_entries};
 
 /// The longest subject. It has room for the prices and stocks of the largest sale.
 const SUBJECT_CHARS_MAX: usize = 8_192;
@@ -157,7 +157,7 @@ fn parts_of(message: &DynamicMessage, list_style: ListStyle) -> Vec<SubjectPart>
 fn push_fields(message: &DynamicMessage, prefix: &str, list_style: ListStyle, parts: &mut Vec<SubjectPart>) {
     for (field, value) in message.fields() {
         let path = format!("{prefix}{}", field.name());
-        match (value_text(&field, value), value) {
+        match (scalar_text_unless_hidden(&field, value), value) {
             (Some(text), _) => parts.push((path, text)),
             (None, Value::List(items)) => {
                 parts.push((path.clone(), format!("({})", items.len())));
@@ -191,7 +191,7 @@ fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut V
     for item in items {
         let item_parts = match item {
             Value::Message(inner) => parts_of(inner, ListStyle::CountOnly),
-            _ => value_text(field, item).map(|text| (String::new(), text)).into_iter().collect(),
+            _ => scalar_text_unless_hidden(field, item).map(|text| (String::new(), text)).into_iter().collect(),
         };
         for (name, value) in item_parts {
             let index = summary.iter().position(|(known, _)| *known == name).unwrap_or_else(|| {
@@ -210,7 +210,7 @@ fn summarize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut V
 fn itemize(field: &FieldDescriptor, items: &[Value], path: &str, parts: &mut Vec<SubjectPart>) {
     for (index, item) in items.iter().enumerate() {
         let Value::Message(inner) = item else {
-            parts.extend(value_text(field, item).map(|text| (format!("{path}[{text}]"), String::new())));
+            parts.extend(scalar_text_unless_hidden(field, item).map(|text| (format!("{path}[{text}]"), String::new())));
             continue;
         };
         let mut item_parts = parts_of(inner, ListStyle::Itemized);
@@ -227,11 +227,12 @@ mod tests {
     use proto::sale::v1::{Item, PutSaleRequest, ReturnVoucherRequest, Sale};
     use proto::v1::{ApplyBulkRequest, BatchScheduleRequest, ScheduleRequest};
 
-    use super::super::to_dynamic;
+    use super::super::to_dynamic_message;
     use super::*;
 
     fn subject<M: Name + Default>(json: &str) -> String {
-        entry_for_request(&to_dynamic(&protojson::parse::<M>(json).expect("valid")).expect("known"), None).subject
+        entry_for_request(&to_dynamic_message(&protojson::parse::<M>(json).expect("valid")).expect("known"), None)
+            .subject
     }
 
     #[test]
@@ -261,7 +262,7 @@ mod tests {
             labels: [("phone".into(), "010".into())].into(),
             ..ScheduleRequest::default()
         };
-        let batch = to_dynamic(&BatchScheduleRequest { items: (0..737).map(item).collect() }).expect("known");
+        let batch = to_dynamic_message(&BatchScheduleRequest { items: (0..737).map(item).collect() }).expect("known");
         assert_eq!(
             entry_for_request(&batch, None).subject,
             "items=(737) items[*].id=r0,r1,r2,r3,r4,... items[*].topic=mail,push items[*].labels=(1)"
@@ -273,7 +274,7 @@ mod tests {
         let request = |ids: std::ops::Range<u32>, price: fn(u32) -> u64| {
             let item = |n| Item { id: format!("i{n}"), stock: 10, price_won: price(n), ..Item::default() };
             let sale = Sale { id: "tour".into(), items: ids.rev().map(item).collect(), ..Sale::default() };
-            to_dynamic(&PutSaleRequest { sale: Some(sale), ..PutSaleRequest::default() }).expect("known")
+            to_dynamic_message(&PutSaleRequest { sale: Some(sale), ..PutSaleRequest::default() }).expect("known")
         };
         let after = request(1..200, |n| [0, 0, 123].get(n as usize).copied().unwrap_or(500));
         let subject = entry_for_request(

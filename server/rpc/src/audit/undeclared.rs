@@ -28,7 +28,7 @@ pub(crate) struct FailureReason(pub &'static str);
 pub(crate) fn undeclared_method_to_audit(caller: &Caller, path: &str, is_http: bool) -> Option<MethodDescriptor> {
     // A declaration without a verb has no HTTP route, so an HTTP request for that method has a hand-written one.
     let is_declared = || CALLS.iter().any(|call| call.path == path && !(is_http && call.verb.is_empty()));
-    let is_person = caller.is_operator() || caller.is_staff();
+    let is_person = caller.is_operator() || caller.is_marketer_or_support();
     if !is_person || is_declared() || Role::Reader.may_call(path) || Role::Executor.may_call(path) {
         return None;
     }
@@ -73,16 +73,16 @@ impl AuditLog {
         details.method = method.name().to_owned();
         let audit = RequestAudit::new(
             self.clone(),
-            self.with_caller(&Caller::from_extensions(&head.extensions), address, details),
+            self.entry_with_caller_and_node(&Caller::from_extensions(&head.extensions), address, details),
         );
         // The handler of an HTTP request with a body writes the entry, once it has read that body. `&[]` adds nothing
         // to the entry's subject.
         if !(is_http && head.method == Method::POST) {
-            audit.write_once(&[]).await;
+            audit.write_entry_unless_written(&[]).await;
         }
         head.extensions.insert(audit.clone());
         let response = handle(Request::from_parts(head, body)).await?;
-        let entry = audit.write_once(&[]).await.unwrap_or_default();
+        let entry = audit.write_entry_unless_written(&[]).await.unwrap_or_default();
         let outcome = match (Status::from_header_map(response.headers()), response.status().as_u16()) {
             (Some(status), _) => outcome_of_status(&status),
             (None, status @ 400..) => match response.extensions().get::<FailureReason>() {
@@ -91,7 +91,7 @@ impl AuditLog {
             },
             (None, _) => OUTCOME_OK.to_owned(),
         };
-        self.write_audit(AuditEntry { outcome, ..entry }, WRITE_TIMEOUT).await;
+        self.log_and_store_entry(AuditEntry { outcome, ..entry }, WRITE_TIMEOUT).await;
         Ok(response)
     }
 }

@@ -16,7 +16,7 @@ use super::session_token::SessionToken;
 pub enum Caller {
     /// A caller that needs no key for this call.
     #[default]
-    Anonymous,
+    NoKeyRequired,
     ApiKey(Arc<ApiKey>),
     /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
@@ -36,7 +36,7 @@ impl Caller {
         match self {
             Caller::ApiKey(key) => key.id,
             Caller::Node(id) => id,
-            Caller::Anonymous | Caller::User(_) | Caller::Public(_) => "",
+            Caller::NoKeyRequired | Caller::User(_) | Caller::Public(_) => "",
         }
     }
 
@@ -51,15 +51,15 @@ impl Caller {
     }
 
     /// Returns whether the caller is an end user's app or browser, and not a back-end service.
-    pub fn is_customer(&self) -> bool {
+    pub fn is_end_user(&self) -> bool {
         matches!(self, Caller::User(_) | Caller::Public(_))
     }
 
     /// Puts a signed-in user's id into a field that names a user. Rejects the id of another user.
-    pub fn bind_user_id(&self, id: &mut String) -> Result<(), Error> {
+    pub fn fill_or_check_user_id(&self, id: &mut String) -> Result<(), Error> {
         let Caller::User(token) = self else { return Ok(()) };
         if !id.is_empty() && *id != token.user_id {
-            return Err(Error::Forbidden {
+            return Err(Error::ResourceDenied {
                 why: "the user in the request is not the user of the session token".into(),
             });
         }
@@ -74,15 +74,15 @@ impl Caller {
     }
 
     /// Rejects a namespace that the caller may not use. The error does not reveal whether the namespace exists.
-    pub fn check_namespace(&self, namespace: &str) -> Result<(), Error> {
+    pub fn check_namespace_access(&self, namespace: &str) -> Result<(), Error> {
         let namespace = namespace_or_default(namespace);
         match self {
             Caller::ApiKey(key) if !key.scope.allows_namespace(namespace) => {
-                Err(Error::Forbidden { why: self.report_out_of_scope("namespaces", &key.scope.namespaces) })
+                Err(Error::ResourceDenied { why: self.log_and_describe_denial("namespaces", &key.scope.namespaces) })
             }
-            Caller::User(token) if token.namespace != namespace => {
-                Err(Error::Forbidden { why: format!("the session token is for the namespace {}", token.namespace) })
-            }
+            Caller::User(token) if token.namespace != namespace => Err(Error::ResourceDenied {
+                why: format!("the session token is for the namespace {}", token.namespace),
+            }),
             Caller::Public(public) if !public.iter().any(|public| public == namespace) => {
                 Err(Error::Unauthenticated { why: "no authorization, and the namespace is not public" })
             }
@@ -91,29 +91,29 @@ impl Caller {
     }
 
     /// Rejects a call about the whole cluster if the key is restricted to namespaces.
-    pub fn check_all_namespaces(&self) -> Result<(), Error> {
+    pub fn check_allows_all_namespaces(&self) -> Result<(), Error> {
         // No key can list "*", so only a key without a list of namespaces passes.
-        self.check_namespace("*")
+        self.check_namespace_access("*")
     }
 
     /// Rejects the call unless the key allows one of these topics.
-    pub fn check_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
+    pub fn check_allows_any_topic(&self, topics: &[&str]) -> Result<(), Error> {
         match self.key_scope() {
             Some(scope) if !topics.iter().any(|topic| scope.allows_topic(topic)) => {
-                Err(Error::TopicDenied { why: self.report_out_of_scope("topics", &scope.topics) })
+                Err(Error::TopicDenied { why: self.log_and_describe_denial("topics", &scope.topics) })
             }
             _ => Ok(()),
         }
     }
 
     /// Rejects an executor that asks for a namespace or topic that its key does not allow.
-    pub fn check_subscription(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
-        self.check_namespace(namespace)?;
-        topics.iter().try_for_each(|topic| self.check_any_topic(&[topic]))
+    pub fn check_subscription_access(&self, namespace: &str, topics: &[String]) -> Result<(), Error> {
+        self.check_namespace_access(namespace)?;
+        topics.iter().try_for_each(|topic| self.check_allows_any_topic(&[topic]))
     }
 
     /// Logs a denial, and returns its text for the caller.
-    fn report_out_of_scope(&self, scope_kind: &str, names: &[String]) -> String {
+    fn log_and_describe_denial(&self, scope_kind: &str, names: &[String]) -> String {
         tracing::warn!(key = self.key_id(), limit = scope_kind, "a call was denied");
         format!("the key {} is limited to these {scope_kind}: {}", self.key_id(), names.join(", "))
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 
 use super::caller::Caller;
@@ -27,7 +27,7 @@ pub trait CommerceLookups: Send + Sync {
     async fn restrict_to_own_records(&self, caller: &Caller, method: &str, message: Bytes) -> Result<Bytes, Error>;
 
     /// Returns the id of the user with this login or id. Returns `None` if there is none, or no replica responds.
-    async fn find_user_id(&self, namespace: &str, login_or_id: &str, call: Call) -> Option<String>;
+    async fn find_user_id(&self, namespace: &str, login_or_id: &str, call: CallContext) -> Option<String>;
 
     /// Returns the hash under which a voucher code is stored.
     fn voucher_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error>;

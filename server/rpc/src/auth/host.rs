@@ -8,7 +8,7 @@ use http::uri::Authority;
 use http::{Version, header};
 
 /// Returns whether a development node accepts this request. `dev_hosts` are those of `api.dev_hosts`.
-pub(crate) fn is_allowed(request: &Request, dev_hosts: &[String]) -> bool {
+pub(crate) fn is_allowed_on_dev_node(request: &Request, dev_hosts: &[String]) -> bool {
     // Browsers use HTTP/2 only over TLS, where the certificate would not match the attacker's name.
     if request.version() == Version::HTTP_2 {
         return true;
@@ -24,7 +24,7 @@ pub(crate) fn is_allowed(request: &Request, dev_hosts: &[String]) -> bool {
 }
 
 /// Returns whether a request names this machine as its host.
-pub fn is_loopback(request: &http::request::Parts) -> bool {
+pub fn has_loopback_host(request: &http::request::Parts) -> bool {
     let header = request.headers.get(header::HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
     header.as_ref().or(request.uri.authority()).is_some_and(|authority| {
         let host = authority.host().trim_end_matches('.').to_ascii_lowercase();

@@ -3,7 +3,7 @@
 use axum::http::Method;
 use proto::calls::CALLS;
 
-use crate::routes::{ROUTES, WATCH_PLACE};
+use crate::routes::{ROUTES, WATCH_PLACE_IN_LINE};
 
 /// The paths that need no API key: health checks, API documentation, gift pages, whose URLs are secrets, the waiting
 /// room, and the console, which has its own sign-in.
@@ -29,7 +29,7 @@ const PATHS_WITHOUT_CREDENTIALS: &[&str] = &[
 /// Returns whether this method accepts a line token, a user's credential for a sale's waiting line, instead of an API
 /// key.
 pub(crate) fn takes_line_token(method: &str) -> bool {
-    method == WATCH_PLACE.grpc_method || CALLS.iter().any(|call| call.line_token && call.path == method)
+    method == WATCH_PLACE_IN_LINE.grpc_method || CALLS.iter().any(|call| call.line_token && call.path == method)
 }
 
 /// Returns whether a path needs no credentials.

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use prost::Message;
 use proto::v1::{GetRequest, GetResponse, IfExists, ScheduleRequest, TriggerState};
@@ -29,12 +29,14 @@ pub(crate) async fn schedule_as_marketer(
     calls: &[Arc<CallHandler>],
     caller: &Caller,
     mut message: Bytes,
-    call: Call,
+    call: CallContext,
 ) -> Result<Bytes, Error> {
     let request: ScheduleRequest = decode_request(message.clone())?;
     if request.if_exists() == IfExists::Restart {
         let get_request = GetRequest { namespace: request.namespace.clone(), id: request.id.clone() };
-        let response = CallHandler::find::<GetRequest>(calls).answer(get_request.encode_to_vec().into(), call).await?;
+        let response = CallHandler::find::<GetRequest>(calls)
+            .answer_without_caller_check(get_request.encode_to_vec().into(), call)
+            .await?;
         let response = GetResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?;
         let trigger = response.trigger.unwrap_or_default();
         caller.check_marketer_topic(&trigger.topic)?;
@@ -42,5 +44,5 @@ pub(crate) async fn schedule_as_marketer(
             message = without_restart(request).encode_to_vec().into();
         }
     }
-    CallHandler::find::<ScheduleRequest>(calls).answer(message, call).await
+    CallHandler::find::<ScheduleRequest>(calls).answer_without_caller_check(message, call).await
 }

@@ -9,7 +9,7 @@ use proto::v1::{
     ListBacklogResponse, SummarizeDeadLettersRequest, SummarizeDeadLettersResponse,
 };
 
-use super::personal_data::hide_text;
+use super::personal_data::replace_with_placeholder;
 use super::staff::edit_response;
 use crate::calls::decode_request;
 
@@ -18,7 +18,9 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
     if method == SummarizeDeadLettersRequest::METHOD {
         let request: SummarizeDeadLettersRequest = decode_request(request.clone())?;
         if !request.error_contains.is_empty() || !request.error_group.is_empty() {
-            return Err(Error::Forbidden { why: "the role reader cannot select dead letters by their error".into() });
+            return Err(Error::ResourceDenied {
+                why: "the role reader cannot select dead letters by their error".into(),
+            });
         }
     }
     Ok(())
@@ -26,7 +28,7 @@ pub(crate) fn check_request(method: &str, request: &Bytes) -> Result<(), Error> 
 
 /// Hides the error texts of jobs in a response.
 pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, Error> {
-    let hide = |error: &mut String| *error = hide_text(error);
+    let hide = |error: &mut String| *error = replace_with_placeholder(error);
     match method {
         ListBacklogRequest::METHOD => edit_response(response, |message: &mut ListBacklogResponse| {
             message.topics.iter_mut().for_each(|topic| hide(&mut topic.last_error))
@@ -41,7 +43,7 @@ pub(crate) fn restrict_response(method: &str, response: Bytes) -> Result<Bytes, 
             // `doubts` are findings about what may go wrong. The text of any finding may end with a copy of its error.
             for finding in message.problems.iter_mut().chain(&mut message.doubts) {
                 if let Some(start) = finding.text.strip_suffix(finding.error.as_str()) {
-                    finding.text = format!("{start}{}", hide_text(&finding.error));
+                    finding.text = format!("{start}{}", replace_with_placeholder(&finding.error));
                 }
                 hide(&mut finding.error);
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::status::Reason;
 use prost::Message;
@@ -31,7 +31,7 @@ pub(crate) async fn put_sale_as_marketer(
     calls: &[Arc<CallHandler>],
     caller: &Caller,
     message: Bytes,
-    call: Call,
+    call: CallContext,
 ) -> Result<Bytes, Error> {
     let get = CallHandler::find::<GetSaleRequest>(calls);
     let put = CallHandler::find::<PutSaleRequest>(calls);
@@ -40,7 +40,7 @@ pub(crate) async fn put_sale_as_marketer(
     let get_request = GetSaleRequest { namespace: request.namespace.clone(), sale_id, ..Default::default() };
     let get_request = Bytes::from(get_request.encode_to_vec());
     loop {
-        let stored = match get.answer(get_request.clone(), call).await {
+        let stored = match get.answer_without_caller_check(get_request.clone(), call).await {
             Ok(response) => GetSaleResponse::decode(response).map_err(|error| Error::Internal(error.to_string()))?.sale,
             // PutSale reports an invalid id with the name of its own field.
             Err(error) if Reason::NotFound.matches(&error) || Reason::InvalidField.matches(&error) => None,
@@ -52,7 +52,7 @@ pub(crate) async fn put_sale_as_marketer(
             Reason::VersionMismatch.matches(error) && request.expected_version == 0
                 || Reason::AlreadyExists.matches(error) && !request.create_only
         };
-        match put.answer(conditional_request.encode_to_vec().into(), call).await {
+        match put.answer_without_caller_check(conditional_request.encode_to_vec().into(), call).await {
             Err(error) if was_changed_meanwhile(&error) && !call.time_left().is_zero() => {}
             answer => return answer,
         }

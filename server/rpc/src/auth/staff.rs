@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use bytes::Bytes;
 use node::error::Error;
-use node::security::api_keys::{Right, Role};
+use node::security::api_keys::{DeniableRight, Role};
 use prost::Message;
 use proto::call::v1::{self as declared, StaffPolicy, TopicRule};
 use proto::calls::{CALLS, Call};
@@ -20,7 +20,7 @@ use protojson::prost_reflect::{DynamicMessage, Value};
 
 use super::caller::Caller;
 use super::personal_data;
-use crate::calls::{decode_request, describe_method};
+use crate::calls::{decode_request, method_descriptor};
 
 /// The policy of each declared call, by its path.
 static POLICIES: LazyLock<BTreeMap<&str, StaffPolicy>> =
@@ -28,28 +28,28 @@ static POLICIES: LazyLock<BTreeMap<&str, StaffPolicy>> =
 
 fn read_policy(call: &Call) -> StaffPolicy {
     let extension = DESCRIPTOR_POOL.get_extension_by_name("bosingak.call.v1.call").expect("described");
-    let declaration: declared::Call = to_typed(&describe_method(call.path).options().get_extension(&extension));
+    let declaration: declared::Call = to_typed(&method_descriptor(call.path).options().get_extension(&extension));
     declaration.staff.unwrap_or_default()
 }
 
 /// Returns the way in which a call is limited to a marketer's topics.
-pub(crate) fn topic_rule(call: &Call) -> TopicRule {
+pub(crate) fn marketer_topic_rule(call: &Call) -> TopicRule {
     POLICIES[call.path].topics()
 }
 
 impl Caller {
     /// Returns whether the caller has the role `marketer` or `support`.
-    pub fn is_staff(&self) -> bool {
+    pub fn is_marketer_or_support(&self) -> bool {
         matches!(self.role(), Some(Role::Marketer | Role::Support))
     }
 
     /// Returns whether the caller's key is denied a right.
-    pub fn is_denied(&self, right: Right) -> bool {
+    pub fn is_denied(&self, right: DeniableRight) -> bool {
         matches!(self, Caller::ApiKey(key) if key.denied_rights.contains(&right))
     }
 
     /// Rejects an action that needs a right which the caller's key is denied.
-    pub fn check_right(&self, right: Right, action: &'static str) -> Result<(), Error> {
+    pub fn check_right(&self, right: DeniableRight, action: &'static str) -> Result<(), Error> {
         if !self.is_denied(right) {
             return Ok(());
         }
@@ -60,16 +60,16 @@ impl Caller {
     }
 
     /// Rejects a trigger that the caller may not schedule.
-    pub fn check_schedule(&self, request: &ScheduleRequest) -> Result<(), Error> {
+    pub fn check_may_schedule(&self, request: &ScheduleRequest) -> Result<(), Error> {
         // The other values of `if_exists` would read or replace an existing trigger, which may be of any topic.
         let has_default_rule = matches!(request.if_exists(), IfExists::Unspecified | IfExists::Same);
         if self.role() == Some(Role::Marketer) && !has_default_rule {
-            return Err(Error::Forbidden { why: "the role marketer cannot set if_exists".into() });
+            return Err(Error::ResourceDenied { why: "the role marketer cannot set if_exists".into() });
         }
         // A link (a dependency, a parent or a concurrency key) could read or delay a trigger of any topic.
         if self.role() == Some(Role::Marketer) && request.has_links() {
             let why = "the role marketer cannot set depends_on, parent, children or concurrency".into();
-            return Err(Error::Forbidden { why });
+            return Err(Error::ResourceDenied { why });
         }
         self.check_marketer_topic(&request.topic)
     }
@@ -80,7 +80,7 @@ impl Caller {
             Caller::ApiKey(key) if key.role == Role::Marketer && key.scope.topics.is_empty() => {
                 Err(Error::TopicDenied { why: format!("the key {} has no topics", key.id) })
             }
-            Caller::ApiKey(key) if key.role == Role::Marketer => self.check_any_topic(&[topic]),
+            Caller::ApiKey(key) if key.role == Role::Marketer => self.check_allows_any_topic(&[topic]),
             _ => Ok(()),
         }
     }
@@ -92,8 +92,8 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
     let policy = &POLICIES[call.path];
     let right = match policy.needs() {
         declared::Right::Unspecified => return Ok(()),
-        declared::Right::FullData => Right::FullData,
-        declared::Right::RefundsBeyondTerms => Right::RefundsBeyondTerms,
+        declared::Right::FullData => DeniableRight::FullData,
+        declared::Right::RefundsBeyondTerms => DeniableRight::RefundsBeyondTerms,
     };
     let request = decode_dynamic_request(call, request)?;
     let is_set = |field: &String| request.has_field_by_name(field);
@@ -103,10 +103,10 @@ pub(crate) fn check_request(caller: &Caller, call: &Call, request: &Bytes) -> Re
 }
 
 fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Error> {
-    match topic_rule(call) {
+    match marketer_topic_rule(call) {
         TopicRule::Schedule => {
             // `marketer_restarts` checks `if_exists = RESTART` separately, so it is ignored here.
-            caller.check_schedule(&super::marketer_restarts::without_restart(decode_request(request.clone())?))
+            caller.check_may_schedule(&super::marketer_restarts::without_restart(decode_request(request.clone())?))
         }
         // Without a topic, the handler lists the campaigns of the key's topics.
         TopicRule::Campaigns => match decode_request::<ListCampaignsRequest>(request.clone())?.topic.as_str() {
@@ -117,7 +117,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
             let change: BulkChange =
                 to_typed(&decode_dynamic_request(call, request)?.get_field_by_name("change").expect("declared"));
             if caller.role() == Some(Role::Marketer) && change.action() == BulkAction::Abort {
-                return Err(Error::Forbidden { why: "a marketer's key cannot abort triggers".into() });
+                return Err(Error::ResourceDenied { why: "a marketer's key cannot abort triggers".into() });
             }
             caller.check_marketer_topic(&change.filter.unwrap_or_default().topic)
         }
@@ -130,7 +130,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
 /// right `FullData`. Rejects a response with a trigger outside the caller's topics.
 pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
     // The calls that the role `reader` may make return no personal data.
-    if caller.is_denied(Right::FullData) && !call.roles.contains(&"reader") {
+    if caller.is_denied(DeniableRight::FullData) && !call.roles.contains(&"reader") {
         response = personal_data::mask_encoded(call.response, response)?;
     }
     let policy = &POLICIES[call.path];
@@ -176,7 +176,7 @@ fn clear_path(message: &mut DynamicMessage, path: &str) {
 
 /// Decodes a request so that its fields can be read by name.
 fn decode_dynamic_request(call: &Call, request: &Bytes) -> Result<DynamicMessage, Error> {
-    DynamicMessage::decode(describe_method(call.path).input(), request.clone())
+    DynamicMessage::decode(method_descriptor(call.path).input(), request.clone())
         .map_err(|error| Error::invalid("request", format!("expected a {}: {error}", call.request)))
 }
 

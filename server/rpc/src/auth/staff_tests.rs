@@ -13,8 +13,8 @@ use protojson::prost_reflect::{DynamicMessage, FieldDescriptor, Kind, MessageDes
 use sha2::{Digest, Sha256};
 
 use super::caller::Caller;
-use super::staff::{check_request, restrict_response, topic_rule};
-use crate::calls::describe_method;
+use super::staff::{check_request, marketer_topic_rule, restrict_response};
+use crate::calls::method_descriptor;
 
 /// The id of each key, and the rest of its entry.
 const KEYS: &[(&str, &str)] = &[
@@ -76,7 +76,7 @@ fn removed_fields(path: &str, before: &Value, after: &Value) -> BTreeSet<String>
 
 /// Describes the rejections of the requests that have no field or one field.
 fn request_limits(caller: &Caller, call: &Call) -> Vec<String> {
-    let request_type = describe_method(call.path).input();
+    let request_type = method_descriptor(call.path).input();
     let outcome_with = |name: &str| {
         let request = example(&request_type, &|field| field.name() == name).encode_to_vec().into();
         check_request(caller, call, &request).err().map(|error| error.to_string())
@@ -94,7 +94,7 @@ fn request_limits(caller: &Caller, call: &Call) -> Vec<String> {
 }
 
 fn response_limits(caller: &Caller, call: &Call) -> Vec<String> {
-    let response_type = describe_method(call.path).output();
+    let response_type = method_descriptor(call.path).output();
     let full = example(&response_type, &|_| true);
     match restrict_response(caller, call, full.encode_to_vec().into()) {
         Ok(restricted) => {
@@ -123,7 +123,10 @@ fn every_call_has_its_listed_policy() {
 #[test]
 fn the_rules_with_their_own_handler_have_one_call_each() {
     for (rule, name) in [(TopicRule::Schedule, "Schedule"), (TopicRule::Sale, "PutSale")] {
-        assert_eq!(Vec::from_iter(CALLS.iter().filter(|call| topic_rule(call) == rule).map(|call| call.name)), [name]);
+        assert_eq!(
+            Vec::from_iter(CALLS.iter().filter(|call| marketer_topic_rule(call) == rule).map(|call| call.name)),
+            [name]
+        );
     }
 }
 

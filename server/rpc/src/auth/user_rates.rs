@@ -58,7 +58,7 @@ impl UserRateLimits {
 
     /// Counts a call, or rejects it. The session must have been checked: a forged token could use up another user's
     /// limit.
-    pub fn count_call(&self, token: &SessionToken, method: &str) -> Result<(), Error> {
+    pub fn count_or_reject_call(&self, token: &SessionToken, method: &str) -> Result<(), Error> {
         // A thief could use up the limit with a stolen token. The user must still be able to end that session.
         let Some(limit) = self.calls.as_ref().filter(|_| method != LogOutRequest::CALL.path) else { return Ok(()) };
         limit.try_acquire(limit_key(token), self.started_at.elapsed()).map_err(|retry_after| {
@@ -68,7 +68,7 @@ impl UserRateLimits {
     }
 
     /// Counts a user's purchase, or rejects it. Returns `None` for other calls and other callers.
-    pub fn count_purchase<'a>(
+    pub fn try_count_if_purchase<'a>(
         &'a self,
         caller: &'a Caller,
         method: &str,
@@ -93,18 +93,18 @@ impl CountedPurchase<'_> {
     pub fn uncount_if_no_effect(self, answer: &Result<Bytes, Error>) {
         const NOT_TRIED: [Reason; 4] = [Reason::NotLeader, Reason::NoQuorum, Reason::Overloaded, Reason::QuotaExceeded];
         let had_no_effect = match answer {
-            Ok(response) => self.is_replayed(response.clone()),
+            Ok(response) => self.is_response_to_duplicate(response.clone()),
             Err(Error::Internal(_)) => false,
             // Buyers retry until a sale opens or a seat is free. The leader rejects those tries without a log entry.
             Err(error) if self.kind == PurchaseKind::Order => !Reason::OutcomeUnknown.matches(error),
             Err(error) => NOT_TRIED.iter().any(|reason| reason.matches(error)),
         };
         if had_no_effect {
-            self.limit.refund(limit_key(self.token));
+            self.limit.undo_acquire(limit_key(self.token));
         }
     }
 
-    fn is_replayed(&self, response: Bytes) -> bool {
+    fn is_response_to_duplicate(&self, response: Bytes) -> bool {
         match self.kind {
             PurchaseKind::Gift => ReserveResponse::decode(response).is_ok_and(|response| response.replayed),
             PurchaseKind::Order => PlaceOrderResponse::decode(response).is_ok_and(|response| response.replayed),

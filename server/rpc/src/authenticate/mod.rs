@@ -37,7 +37,7 @@ pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
     let config = gateway.node.config();
     let public_namespaces = config.public_namespaces.clone().into();
     // Public calls have the same limit per address as the gift pages.
-    let public_rate_limit = config.gift_page_rate.map(AddressRateLimit::new);
+    let public_rate_limit = config.gift_page_requests_per_second.map(AddressRateLimit::new);
     let authenticator =
         Arc::new(Authenticator { gateway, public_namespaces, public_rate_limit, started_at: Instant::now() });
     router.layer(tower::layer::layer_fn(move |mut route: Route| {
@@ -46,7 +46,7 @@ pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
             if authenticator.needs_checks(&request) {
                 authenticator.clone().check_and_serve(request, route.clone()).boxed().left_future()
             } else {
-                authenticator.set_caller_trust(&request, &Caller::Anonymous);
+                authenticator.set_caller_trust(&request, &Caller::NoKeyRequired);
                 route.call(request).right_future()
             }
         })
@@ -65,7 +65,7 @@ struct Authenticator {
 impl Authenticator {
     /// Returns false if the request can go straight to its route, as that of an anonymous caller.
     fn needs_checks(&self, request: &Request) -> bool {
-        self.gateway.node.api_keys().has_file()
+        self.gateway.node.api_keys().has_keys_file()
             || session_token(request.headers()).is_some()
             || self.has_disallowed_host(request)
             || !self.gateway.node.is_member()
@@ -73,7 +73,7 @@ impl Authenticator {
 
     fn has_disallowed_host(&self, request: &Request) -> bool {
         let config = self.gateway.node.config();
-        config.loopback_hosts_only && !host::is_allowed(request, &config.dev_hosts)
+        config.requires_loopback_host_header && !host::is_allowed_on_dev_node(request, &config.dev_hosts)
     }
 
     async fn check_and_serve(self: Arc<Self>, request: Request, route: Route) -> Result<Response, Infallible> {
@@ -83,11 +83,11 @@ impl Authenticator {
                 "bosingakd dev does not accept the host \"{host:.253}\": use localhost or an IP address, or start it \
                  with --allow-host NAME"
             );
-            return Ok(rejection_response(&request, Error::Forbidden { why }));
+            return Ok(rejection_response(&request, Error::ResourceDenied { why }));
         }
         let (head, body) = request.into_parts();
         let mapped_method = http_routes::grpc_method_of(&head.method, head.uri.path());
-        let identified = self.identify(&head, mapped_method).await;
+        let identified = self.identify_and_authorize(&head, mapped_method).await;
         let mut request = Request::from_parts(head, body);
         let caller = match identified {
             Ok(caller) => caller,
@@ -118,7 +118,7 @@ impl Authenticator {
     fn set_caller_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
-        let needs_keys = node.api_keys().has_file() && !node.config().allows_anonymous_access;
+        let needs_keys = node.api_keys().has_keys_file() && !node.config().allows_anonymous_access;
         let trust = match caller {
             Caller::Node(_) => CallerTrust::Essential,
             Caller::ApiKey(key) if matches!(key.role, Role::Operator | Role::Executor) => CallerTrust::Essential,
@@ -128,14 +128,14 @@ impl Authenticator {
             }
             Caller::ApiKey(_) => CallerTrust::ApiKey,
             Caller::User(_) | Caller::Public(_) => return,
-            Caller::Anonymous
+            Caller::NoKeyRequired
                 if needs_keys || path.starts_with(HEALTH_SERVICE) || http_routes::needs_no_credentials(path) =>
             {
                 return;
             }
-            Caller::Anonymous if is_for_executors_or_operators(path) => CallerTrust::Essential,
+            Caller::NoKeyRequired if is_for_executors_or_operators(path) => CallerTrust::Essential,
             // This node requires no key, so the caller gets the limits of one that has a key.
-            Caller::Anonymous => CallerTrust::ApiKey,
+            Caller::NoKeyRequired => CallerTrust::ApiKey,
         };
         if let Some(meter) = request.extensions().get::<BodyMeter>() {
             meter.set_trust(trust);
@@ -156,22 +156,22 @@ impl Authenticator {
 
     /// Identifies the caller and checks that it may call the method. `mapped_method` is the gRPC method of an HTTP
     /// route, and `None` for other requests.
-    async fn identify(&self, head: &Parts, mapped_method: Option<&str>) -> Result<Caller, Error> {
+    async fn identify_and_authorize(&self, head: &Parts, mapped_method: Option<&str>) -> Result<Caller, Error> {
         let node = &self.gateway.node;
         let path = head.uri.path();
         if path.starts_with(HEALTH_SERVICE) || http_routes::needs_no_credentials(path) {
-            return Ok(Caller::Anonymous);
+            return Ok(Caller::NoKeyRequired);
         }
         // A user in a sale's waiting line may send a line token instead of a key. The handler checks that token.
         if mapped_method.is_some_and(http_routes::takes_line_token)
             && http::WaitingLineToken::from_header_or_query(&head.headers, &head.uri).0.is_some()
         {
-            return Ok(Caller::Anonymous);
+            return Ok(Caller::NoKeyRequired);
         }
         // Only operators may call an unknown route. They get a "no such call" error.
         let method = mapped_method.unwrap_or(path);
         let mut credentials = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
-        let is_public = || roles::is_role_declared("public", method);
+        let is_public = || roles::is_role_listed_for_call("public", method);
         match session_token(&head.headers) {
             // Apps send their old token with a new login.
             Some(_) if is_public() && !roles::allows_session_token(method) => credentials = None,
@@ -179,7 +179,7 @@ impl Authenticator {
             None => {}
         }
         if credentials.is_none()
-            && node.api_keys().has_file()
+            && node.api_keys().has_keys_file()
             && !node.config().allows_anonymous_access
             && !self.public_namespaces.is_empty()
             && is_public()
@@ -189,7 +189,7 @@ impl Authenticator {
         // From here on a key is needed.
         if credentials.is_none() && node.config().allows_anonymous_access {
             node::metrics::increment(node::metrics::CALLS_WITHOUT_KEY);
-            return Ok(Caller::Anonymous);
+            return Ok(Caller::NoKeyRequired);
         }
         if head.extensions.get::<node::security::tls::MissingCertificate>().is_some() {
             return Err(Error::Unauthenticated { why: "a client certificate is required: use an access file" });
@@ -202,13 +202,13 @@ impl Authenticator {
             }
             CallerIdentity::Key(key) if !key.role.may_call(method) => {
                 tracing::warn!(key = key.id, role = key.role.name(), method, "a call was denied");
-                return Err(Error::Denied { role: key.role.name(), method: method.trim_start_matches('/').into() });
+                return Err(Error::RoleDenied { role: key.role.name(), method: method.trim_start_matches('/').into() });
             }
             CallerIdentity::Key(key) => Caller::ApiKey(key),
-            CallerIdentity::Anonymous => Caller::Anonymous,
+            CallerIdentity::Anonymous => Caller::NoKeyRequired,
         };
         if caller.key_scope().is_some() && !roles::allows_namespace_limited_key(method) {
-            caller.check_all_namespaces()?;
+            caller.check_allows_all_namespaces()?;
         }
         check_path_namespace(caller, path)
     }
@@ -217,9 +217,9 @@ impl Authenticator {
         let token = SessionToken::parse(token)?;
         self.gateway.commerce.check_session(&token).await?;
         if !roles::allows_session_token(method) {
-            return Err(Error::Denied { role: "user", method: method.trim_start_matches('/').into() });
+            return Err(Error::RoleDenied { role: "user", method: method.trim_start_matches('/').into() });
         }
-        self.gateway.user_rate_limits.count_call(&token, method)?;
+        self.gateway.user_rate_limits.count_or_reject_call(&token, method)?;
         if streams::is_long_lived(method) {
             self.gateway.commerce.check_stream_limit(&token)?;
         }
@@ -255,7 +255,9 @@ fn is_for_executors_or_operators(path: &str) -> bool {
 
 /// Returns the caller, or an error if the path names a namespace that it may not use.
 fn check_path_namespace(caller: Caller, path: &str) -> Result<Caller, Error> {
-    http_routes::namespace_of(path).map_or(Ok(()), |namespace| caller.check_namespace(namespace)).map(|()| caller)
+    http_routes::namespace_of(path)
+        .map_or(Ok(()), |namespace| caller.check_namespace_access(namespace))
+        .map(|()| caller)
 }
 
 fn session_token(headers: &HeaderMap) -> Option<&str> {
@@ -267,7 +269,7 @@ fn rejection_response(request: &Request, error: Error) -> Response {
         return Status::from(error).into_http();
     }
     let needs_credentials = matches!(error, Error::Unauthenticated { .. });
-    let mut response = http::finish_response(http::Problem::from(error).into_response(), request);
+    let mut response = http::add_request_id_and_problem(http::Problem::from(error).into_response(), request);
     if needs_credentials {
         // RFC 6750, section 3.
         response.headers_mut().insert("www-authenticate", axum::http::HeaderValue::from_static("Bearer"));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use prost::Message;
 use proto::calls::Request;
@@ -58,11 +58,11 @@ pub struct CallHandler {
 
 /// Hides the types of the handler and the request.
 trait EncodedHandler: Send + Sync {
-    fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_>;
+    fn answer(&self, message: Bytes, call: CallContext) -> ResponseFuture<'_>;
 }
 
-impl<H: Handler> EncodedHandler for (H, fn(&H, Bytes, Call) -> ResponseFuture<'_>) {
-    fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_> {
+impl<H: Handler> EncodedHandler for (H, fn(&H, Bytes, CallContext) -> ResponseFuture<'_>) {
+    fn answer(&self, message: Bytes, call: CallContext) -> ResponseFuture<'_> {
         self.1(&self.0, message, call)
     }
 }
@@ -72,7 +72,11 @@ impl CallHandler {
     pub fn on_leader<R: Request, H: LeaderHandler<R>>(handler: &H) -> Arc<CallHandler> {
         CallHandler::new::<R, H>(handler, R::CALL.verb == "GET", |handler, message, call| {
             Box::pin(async move {
-                Ok(handler.call_leader(decode_request::<R>(message)?, call).await?.encode_to_vec().into())
+                Ok(handler
+                    .handle_or_forward_to_leader(decode_request::<R>(message)?, call)
+                    .await?
+                    .encode_to_vec()
+                    .into())
             })
         })
     }
@@ -91,7 +95,7 @@ impl CallHandler {
     fn new<R: Request, H: Handler>(
         handler: &H,
         has_own_task: bool,
-        answer: fn(&H, Bytes, Call) -> ResponseFuture<'_>,
+        answer: fn(&H, Bytes, CallContext) -> ResponseFuture<'_>,
     ) -> Arc<CallHandler> {
         let decode_namespace = |message| Ok(decode_request::<R>(message)?.namespace().map(std::mem::take));
         Arc::new(CallHandler {
@@ -109,7 +113,7 @@ impl CallHandler {
     }
 
     /// Answers a request, without checking its caller.
-    pub fn answer(&self, message: Bytes, call: Call) -> ResponseFuture<'_> {
+    pub fn answer_without_caller_check(&self, message: Bytes, call: CallContext) -> ResponseFuture<'_> {
         if !self.has_own_task {
             return self.handler.answer(message, call);
         }

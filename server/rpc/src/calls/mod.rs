@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::validate::Violations;
@@ -47,11 +47,15 @@ pub trait LeaderHandler<R: Request>: Handler {
     /// Returns the feature level that the request's fields need. A leader of the previous release would ignore
     /// new ones. `handle_on_leader` must also call `require_feature_level`.
     fn feature_level_needed(_message: &R) -> u32 {
-        scheduler::upgrade::LEVEL_PREVIOUS
+        scheduler::upgrade::PREVIOUS_RELEASE_LEVEL
     }
 
     /// Makes the call: locally if this node leads the partition, and otherwise by forwarding it to the leader.
-    fn call_leader(&self, mut message: R, call: Call) -> impl Future<Output = Result<R::Response, Error>> + Send {
+    fn handle_or_forward_to_leader(
+        &self,
+        mut message: R,
+        call: CallContext,
+    ) -> impl Future<Output = Result<R::Response, Error>> + Send {
         async move {
             let namespace = validated_namespace(&mut message)?;
             // If the caller left the id of a new record empty, generate it now, because the partition depends on the
@@ -93,7 +97,7 @@ pub trait AnyNodeHandler<R: Request>: Handler {
         &self,
         namespace: &str,
         message: R,
-        call: Call,
+        call: CallContext,
     ) -> impl Future<Output = Result<R::Response, Error>> + Send;
 }
 
@@ -105,7 +109,7 @@ pub struct LeaderContext<'a> {
     /// The validated namespace.
     pub namespace: &'a str,
     /// The deadline and the metadata of the call.
-    pub call: Call,
+    pub call: CallContext,
 }
 
 pub fn decode_request<R: Request>(message: Bytes) -> Result<R, Error> {
@@ -118,11 +122,11 @@ fn validated_namespace<R: Request>(message: &mut R) -> Result<String, Error> {
     if given == scheduler::record::EVERY_NAMESPACE && R::CALL.service == "bosingak.v1.NamespaceService" {
         return Ok(given);
     }
-    Violations::collect(|v| v.check_namespace("namespace", given))
+    Violations::run_checks(|v| v.check_namespace_or_default("namespace", given))
 }
 
 /// Returns the descriptor of the method `/package.Service/Method`, which must exist.
-pub(crate) fn describe_method(path: &str) -> protojson::prost_reflect::MethodDescriptor {
+pub(crate) fn method_descriptor(path: &str) -> protojson::prost_reflect::MethodDescriptor {
     let (service, name) = path[1..].split_once('/').expect("a method's path");
     let service = protojson::DESCRIPTOR_POOL.get_service_by_name(service).expect("described");
     service.methods().find(|method| method.name() == name).expect("described")

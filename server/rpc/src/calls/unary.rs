@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use tonic::{Request, Response, Status};
 
@@ -15,10 +15,10 @@ pub async fn answer_unary_grpc<T, R>(
     node: &Node,
     method: &'static str,
     request: Request<T>,
-    handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
+    handle: impl AsyncFnOnce(T, CallContext) -> Result<R, Error>,
 ) -> Result<Response<R>, Status> {
     let (metadata, _, message) = request.into_parts();
-    let call = Call::new(&metadata, node.config().call_timeout);
+    let call = CallContext::new(&metadata, node.config().call_timeout);
     answer_within_deadline(method, message, call, handle).await.map(Response::new)
 }
 
@@ -27,8 +27,8 @@ pub async fn answer_unary_grpc<T, R>(
 pub async fn answer_within_deadline<T, R>(
     method: &'static str,
     message: T,
-    call: Call,
-    handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
+    call: CallContext,
+    handle: impl AsyncFnOnce(T, CallContext) -> Result<R, Error>,
 ) -> Result<R, Status> {
     let started = Instant::now();
     let result = match tokio::time::timeout(call.time_left(), handle(message, call)).await {

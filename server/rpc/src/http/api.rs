@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
@@ -47,9 +47,9 @@ impl<H> HttpState<H> {
         method: &'static str,
         timeout: RequestTimeout,
         message: T,
-        handle: impl AsyncFnOnce(T, Call) -> Result<R, Error>,
+        handle: impl AsyncFnOnce(T, CallContext) -> Result<R, Error>,
     ) -> Result<R, Problem> {
-        let call = Call::with_timeout(timeout.capped_at(self.gateway.node.config().call_timeout));
+        let call = CallContext::with_timeout(timeout.capped_at(self.gateway.node.config().call_timeout));
         calls::answer_within_deadline(method, message, call, handle).await.map_err(Problem::from)
     }
 }

@@ -28,12 +28,12 @@ pub async fn add_request_id_and_error_body(mut request: Request, next: Next) -> 
     let method = request.method().clone();
     let path = request.uri().path().to_owned();
     let response = next.run(request).await;
-    finish_response(response, &format!("{method} {path}"), &path, id)
+    add_request_id_and_problem(response, &format!("{method} {path}"), &path, id)
 }
 
 /// Adds the request id to a response. Writes the handler's problem as the body, or a generic problem for a bare error
 /// status. `what` is the request's method and path.
-pub(super) fn finish_response(mut response: Response, what: &str, path: &str, id: HeaderValue) -> Response {
+pub(super) fn add_request_id_and_problem(mut response: Response, what: &str, path: &str, id: HeaderValue) -> Response {
     let status = response.status();
     let mut problem = response.extensions_mut().remove::<Problem>();
     if problem.is_none() && (status.is_client_error() || status.is_server_error()) {

@@ -71,9 +71,9 @@ impl<S: Send + Sync> FromRequest<S> for JsonBody {
         // The meter counts the body's bytes against the limits of the port.
         let meter = request.extensions().get::<BodyMeter>().cloned();
         let body = Bytes::from_request(request, state).await.map_err(|rejection| {
-            if let Some(limit) = meter.as_ref().and_then(BodyMeter::rejection) {
+            if let Some(meter_rejection) = meter.as_ref().and_then(BodyMeter::rejection) {
                 // The read failed because the meter rejected the body.
-                return limit.into();
+                return meter_rejection.into();
             }
             let status = rejection.status();
             let expected = match status {
@@ -120,8 +120,8 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, Problem> {
 /// end user, and gets a small limit.
 fn decompression_limit(request: &Request) -> usize {
     match WaitingLineToken::from_header_or_query(request.headers(), request.uri()).0 {
-        Some(_) => gzip::CUSTOMER_REQUEST_BYTES_MAX,
-        None => gzip::limit_for(&Caller::from_extensions(request.extensions()), BODY_BYTES_MAX),
+        Some(_) => gzip::END_USER_REQUEST_BYTES_MAX,
+        None => gzip::decompressed_bytes_max(&Caller::from_extensions(request.extensions()), BODY_BYTES_MAX),
     }
 }
 
@@ -179,7 +179,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send> FromRequestParts<S> for Path<T>
 }
 
 /// Copies a path parameter into a field of the body, which must be empty or equal to it.
-pub fn fill_from_path(given: &mut String, in_path: &str, field: impl Display) -> Result<(), Problem> {
+pub fn fill_or_match_path_parameter(given: &mut String, in_path: &str, field: impl Display) -> Result<(), Problem> {
     check_matches_path(given, in_path, field)?;
     in_path.clone_into(given);
     Ok(())

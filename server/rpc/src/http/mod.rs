@@ -81,13 +81,13 @@ pub fn router(api: HttpState, handwritten: Router, pages: Router) -> Router {
         .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
         .layer(axum::middleware::from_fn(exchange::add_request_id_and_error_body))
         .merge(pages)
-        .layer(axum::middleware::from_fn(prefix::add_to_response))
+        .layer(axum::middleware::from_fn(prefix::add_to_response_urls))
 }
 
 /// Adds the request id and the problem body to a response that did not pass through [`router`].
-pub fn finish_response(response: axum::response::Response, request: &Request) -> axum::response::Response {
+pub fn add_request_id_and_problem(response: axum::response::Response, request: &Request) -> axum::response::Response {
     let path = request.uri().path();
-    exchange::finish_response(
+    exchange::add_request_id_and_problem(
         response,
         &format!("{} {path}", request.method()),
         path,
@@ -102,7 +102,7 @@ pub async fn fallback(request: Request) -> axum::response::Response {
     if is_grpc_request(request.headers()) {
         return Status::from(Error::NoSuchCall { what: format!("method {}", request.uri().path()) }).into_http();
     }
-    finish_response(StatusCode::NOT_FOUND.into_response(), &request)
+    add_request_id_and_problem(StatusCode::NOT_FOUND.into_response(), &request)
 }
 
 /// Returns whether a request uses gRPC.

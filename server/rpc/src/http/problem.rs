@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use node::error::{Error, describe_fields};
 use node::error_limits;
-use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, budget_full_error, too_large_message};
+use node::ports::meter::{BodyRejection, TOO_SLOW_MESSAGE, body_memory_full_error, too_large_message};
 use node::wire::status::{self, REASONS, Reason};
 use prost::Message;
 use serde::{Serialize, Serializer};
@@ -118,7 +118,7 @@ impl Problem {
             let omitted = self.metadata_value(status::OMITTED_FIELDS_KEY).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }
-        let instance = error_limits::shorten(instance, error_limits::MESSAGE_BYTES_MAX).into();
+        let instance = error_limits::truncate_middle(instance, error_limits::MESSAGE_BYTES_MAX).into();
         Problem { instance, request_id: request_id.into(), ..self }
     }
 
@@ -206,7 +206,8 @@ impl From<Status> for Problem {
             match detail.type_url.rsplit('/').next().unwrap_or_default() {
                 "google.rpc.ErrorInfo" => {
                     let info = pb::ErrorInfo::decode(value).unwrap_or_default();
-                    if let Some((reason, ..)) = REASONS.iter().find(|(_, text, ..)| *text == info.reason) {
+                    if let Some((reason, ..)) = REASONS.iter().find(|(_, reason_name, ..)| *reason_name == info.reason)
+                    {
                         known_reason = *reason;
                     }
                     problem.metadata = info.metadata.into_iter().collect();
@@ -231,8 +232,8 @@ impl From<Status> for Problem {
                 _ => {}
             }
         }
-        let (_, text, _, meaning) = REASONS[known_reason as usize];
-        Problem { kind: format!("/problems/{text}"), title: meaning.trim(), reason: text, ..problem }
+        let (_, reason_name, _, meaning) = REASONS[known_reason as usize];
+        Problem { kind: format!("/problems/{reason_name}"), title: meaning.trim(), reason: reason_name, ..problem }
     }
 }
 
@@ -314,7 +315,7 @@ impl From<BodyRejection> for Problem {
                 Problem::invalid_field_with_status(StatusCode::REQUEST_TIMEOUT, "body", TOO_SLOW_MESSAGE)
             }
             // The node has no memory left for request bodies.
-            BodyRejection::BudgetFull => budget_full_error().into(),
+            BodyRejection::BodyMemoryFull => body_memory_full_error().into(),
         }
     }
 }

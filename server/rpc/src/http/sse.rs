@@ -43,7 +43,7 @@ impl<H> HttpState<H> {
         self.watch_permits.clone().try_acquire_owned().map(WatchPermit).map_err(|_| {
             // Only at debug level: thousands of users in a waiting line are rejected, and they poll instead.
             tracing::debug!(max = WATCHES_MAX, "rejected a watch over HTTP: too many are open");
-            too_many_watches()
+            too_many_watches_error()
         })
     }
 
@@ -60,14 +60,14 @@ impl<H> HttpState<H> {
         let problem = move |error: E| event("problem", &error.into().with_path_and_request_id(&path, ""));
         let events =
             stream::iter(first.map(&to_event)).chain(rest.map(move |item| item.map_or_else(&problem, &to_event)));
-        let heartbeat = KeepAlive::new().interval(self.gateway.node.config().event_heartbeat).text("");
+        let heartbeat = KeepAlive::new().interval(self.gateway.node.config().sse_heartbeat_interval).text("");
         let headers = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
         (headers, Sse::new(events.map(Ok::<_, Infallible>)).keep_alive(heartbeat)).into_response()
     }
 }
 
 /// Returns the error for a watch that gets no permit.
-pub fn too_many_watches() -> Problem {
+pub fn too_many_watches_error() -> Problem {
     Error::Overloaded { what: "the number of watches over HTTP", retry_after: Duration::from_secs(1) }.into()
 }
 

@@ -61,7 +61,7 @@ pub async fn serve(node: Node, role: PortRole, router: Router, listener: TcpList
     while let Some(accepted) = closing.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((stream, _)) => {
-                let Some(slot) = closing.run_until_cancelled(port.admit()).await else { break };
+                let Some(slot) = closing.run_until_cancelled(port.acquire_connection_slot()).await else { break };
                 // The port evicts a connection when it needs its slot or its memory.
                 let evicted = slot.connection.evicted.clone();
                 let serving = serve_connection(node.clone(), role, router.clone(), stream, slot, closing.child_token());
@@ -147,7 +147,7 @@ async fn serve_connection(
             let (body, body_progress) = unread_body::track(body, head.version);
             let body = MeteredBody::new(body, head.uri.path(), meter.clone(), node.config().message_bytes_max);
             let answer = router.call(http::Request::from_parts(head, body));
-            let mut response = response::count_until_sent(answer.await?, in_flight);
+            let mut response = response::keep_in_flight_until_sent(answer.await?, in_flight);
             body_progress.announce_close_if_unread(&mut response);
             if response.status() == http::StatusCode::SWITCHING_PROTOCOLS {
                 connection.mark_upgraded();
@@ -163,7 +163,7 @@ async fn serve_connection(
     let expired = async {
         tokio::select! {
             () = sleep_until_or_forever(age_max.map(|age| Instant::now() + age)) => {}
-            () = idle_watch.wait_until_idle() => port.record_limit_hit(PortLimit::IdleTimeout),
+            () = idle_watch.wait_until_anonymous_and_idle() => port.record_limit_hit(PortLimit::IdleTimeout),
         }
     };
     let mut serving = pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));

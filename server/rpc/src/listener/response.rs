@@ -15,8 +15,8 @@ use node::ports::connections::{InFlightRequest, MemoryCharge};
 const STREAM_BYTES: usize = 2 << 10;
 
 /// Keeps the request in flight until the response ends, and counts the response against `limits.anonymous_budget`.
-pub(crate) fn count_until_sent(response: Response, request: Option<InFlightRequest>) -> Response {
-    match request.filter(|request| !request.connection().is_protected()) {
+pub(crate) fn keep_in_flight_until_sent(response: Response, request: Option<InFlightRequest>) -> Response {
+    match request.filter(|request| !request.connection().is_protected_from_eviction()) {
         Some(request) => response.map(|body| axum::body::Body::new(CountedBody { body, request })),
         None => response,
     }

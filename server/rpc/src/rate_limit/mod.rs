@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 /// A rate limit for each client.
 pub struct RateLimit {
     interval_ns: u64,
-    burst: Duration,
+    burst_duration: Duration,
     cells: Mutex<Box<[u64]>>,
     hashes: [RandomState; 2],
 }
@@ -27,15 +27,20 @@ pub struct RateLimit {
 impl RateLimit {
     /// Returns a limit with this rate. A client may make the requests of one `burst_duration` at once. A cell takes 8
     /// bytes. There should be more cells than busy clients.
-    pub fn new(per_second: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
-        RateLimit::with_period(Duration::from_secs(1), per_second, burst, cells)
+    pub fn new(per_second: NonZeroU32, burst_duration: Duration, cells: usize) -> RateLimit {
+        RateLimit::with_period(Duration::from_secs(1), per_second, burst_duration, cells)
     }
 
     /// Works like [`new`](Self::new), for `count` calls in each `period`.
-    pub(crate) fn with_period(period: Duration, count: NonZeroU32, burst: Duration, cells: usize) -> RateLimit {
+    pub(crate) fn with_period(
+        period: Duration,
+        count: NonZeroU32,
+        burst_duration: Duration,
+        cells: usize,
+    ) -> RateLimit {
         RateLimit {
             interval_ns: period.as_nanos() as u64 / u64::from(count.get()),
-            burst,
+            burst_duration,
             cells: Mutex::new(vec![0; cells].into()),
             hashes: [RandomState::new(), RandomState::new()],
         }
@@ -51,7 +56,7 @@ impl RateLimit {
         let [first, second] = hashes.map(|hash| hash % cells.len());
         // The smaller value is more accurate, because other clients can only have increased a cell.
         let arrival = cells[first].min(cells[second]).max(now).saturating_add(self.interval_ns);
-        let arrival_max = now.saturating_add(nanos(self.burst));
+        let arrival_max = now.saturating_add(nanos(self.burst_duration));
         if arrival > arrival_max {
             return Err(Duration::from_nanos(arrival - arrival_max));
         }
@@ -62,7 +67,7 @@ impl RateLimit {
     }
 
     /// Undoes one successful [`try_acquire`](Self::try_acquire) of this client.
-    pub(crate) fn refund(&self, client: impl Hash) {
+    pub(crate) fn undo_acquire(&self, client: impl Hash) {
         let hashes = self.hashes.each_ref().map(|hash| hash.hash_one(&client) as usize);
         let mut cells = self.cells.lock();
         let [first, second] = hashes.map(|hash| hash % cells.len());

@@ -11,7 +11,7 @@ use axum::routing::{get, post};
 use utoipa::IntoParams;
 use utoipa::openapi::path::Parameter;
 
-use RouteStyle::{Body, Events, LongRunning, Query, RecordEvents, WebSocket};
+use RouteStyle::{LongRunning, RequestInBody, RequestInQuery, ServerSentEvents, ServerSentRecords, WebSocket};
 use queries::{ListTriggersQuery, WatchGiftQuery, WatchPlaceQuery, WatchTriggersQuery};
 
 /// An HTTP route with a handwritten handler.
@@ -30,34 +30,38 @@ pub struct Route {
 /// The way in which a route carries the messages of its gRPC method.
 pub enum RouteStyle {
     /// The request is in the query, and the response is JSON.
-    Query,
+    RequestInQuery,
     /// The request and the response are JSON bodies.
-    Body,
-    /// Like `Body`, but the call timeout does not apply.
+    RequestInBody,
+    /// Like `RequestInBody`, but the call timeout does not apply.
     LongRunning,
     /// Each response is a server-sent event.
-    Events,
+    ServerSentEvents,
     /// The record in the first field of each response is a server-sent event. A client that reconnects after the last
     /// event gets the status 204.
-    RecordEvents,
+    ServerSentRecords,
     WebSocket,
 }
 
 pub const LIST_TRIGGERS: Route =
-    route(Query, "list_triggers", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List")
+    route(RequestInQuery, "list_triggers", "/v1/namespaces/{namespace}/triggers", "/bosingak.v1.SchedulerService/List")
         .with_query::<ListTriggersQuery>();
-pub const WATCH_TRIGGERS: Route =
-    route(Events, "watch_triggers", "/v1/namespaces/{namespace}/watch", "/bosingak.v1.SchedulerService/Watch")
-        .with_query::<WatchTriggersQuery>()
-        .resumable();
+pub const WATCH_TRIGGERS: Route = route(
+    ServerSentEvents,
+    "watch_triggers",
+    "/v1/namespaces/{namespace}/watch",
+    "/bosingak.v1.SchedulerService/Watch",
+)
+.with_query::<WatchTriggersQuery>()
+.resumable();
 pub const BATCH_SCHEDULE: Route = route(
-    Body,
+    RequestInBody,
     "batch_schedule_triggers",
     "/v1/namespaces/{namespace}/batch/schedule",
     "/bosingak.v1.SchedulerService/BatchSchedule",
 );
 pub const BATCH_CANCEL: Route = route(
-    Body,
+    RequestInBody,
     "batch_cancel_triggers",
     "/v1/namespaces/{namespace}/batch/cancel",
     "/bosingak.v1.SchedulerService/BatchCancel",
@@ -66,12 +70,20 @@ pub const ADVANCE_CLOCK: Route =
     route(LongRunning, "advance_clock", "/v1/clock/advance", "/bosingak.admin.v1.ClusterService/AdvanceClock");
 pub const POLL_WORK: Route =
     route(LongRunning, "poll_work", "/v1/namespaces/{namespace}/work/poll", "/bosingak.v1.ExecutorService/Poll");
-pub const COMPLETE_WORK: Route =
-    route(Body, "complete_work", "/v1/namespaces/{namespace}/work/complete", "/bosingak.v1.ExecutorService/Complete");
-pub const EXTEND_WORK: Route =
-    route(Body, "extend_work", "/v1/namespaces/{namespace}/work/extend", "/bosingak.v1.ExecutorService/ExtendLeases");
+pub const COMPLETE_WORK: Route = route(
+    RequestInBody,
+    "complete_work",
+    "/v1/namespaces/{namespace}/work/complete",
+    "/bosingak.v1.ExecutorService/Complete",
+);
+pub const EXTEND_WORK: Route = route(
+    RequestInBody,
+    "extend_work",
+    "/v1/namespaces/{namespace}/work/extend",
+    "/bosingak.v1.ExecutorService/ExtendLeases",
+);
 pub const WATCH_GIFT: Route = route(
-    RecordEvents,
+    ServerSentRecords,
     "watch_gift",
     "/v1/namespaces/{namespace}/gifts/{id}/watch",
     "/bosingak.gift.v1.GiftService/WatchGift",
@@ -79,14 +91,14 @@ pub const WATCH_GIFT: Route = route(
 .with_query::<WatchGiftQuery>()
 .resumable();
 pub const WATCH_ORDER: Route = route(
-    RecordEvents,
+    ServerSentRecords,
     "watch_order",
     "/v1/namespaces/{namespace}/sales/{id}/orders/{order}/watch",
     "/bosingak.sale.v1.SaleService/WatchOrder",
 );
 /// Watches a user's place in the waiting line of a sale.
-pub const WATCH_PLACE: Route = route(
-    RecordEvents,
+pub const WATCH_PLACE_IN_LINE: Route = route(
+    ServerSentRecords,
     "watch_place",
     "/v1/namespaces/{namespace}/sales/{id}/line/watch",
     "/bosingak.sale.v1.SaleService/WatchPlace",
@@ -96,7 +108,7 @@ pub const WATCH_PLACE_SOCKET: Route = Route {
     style: WebSocket,
     operation_id: "place_socket",
     path: "/v1/namespaces/{namespace}/sales/{id}/line/socket",
-    ..WATCH_PLACE
+    ..WATCH_PLACE_IN_LINE
 };
 
 pub(crate) const ROUTES: &[Route] = &[
@@ -110,7 +122,7 @@ pub(crate) const ROUTES: &[Route] = &[
     EXTEND_WORK,
     WATCH_GIFT,
     WATCH_ORDER,
-    WATCH_PLACE,
+    WATCH_PLACE_IN_LINE,
     WATCH_PLACE_SOCKET,
 ];
 
@@ -128,7 +140,7 @@ impl Route {
     }
 
     pub fn has_body(&self) -> bool {
-        matches!(self.style, Body | LongRunning)
+        matches!(self.style, RequestInBody | LongRunning)
     }
 
     pub fn http_method(&self) -> &'static str {

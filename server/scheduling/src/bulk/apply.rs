@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use leader::entry::Commands;
-use node::call::Call;
+use leader::entry::EncodedCommands;
+use node::call::CallContext;
 use node::error::Error;
 use node::leadership::dispatch::DispatchEvent;
 use node::partition::Replica;
@@ -22,7 +22,7 @@ use scheduler::read::{self, TriggerView};
 use scheduler::reply::{Refusal, Reply};
 use tokio::sync::oneshot;
 
-use super::passes::{BulkPass, needs_several_passes, retain_safe_to_end};
+use super::passes::{BulkPass, needs_several_passes, retain_without_selected_waiters};
 use super::plan::{BulkAction, BulkEffect, BulkPlan};
 use super::token::{BulkToken, encode_cursor};
 use super::total::{self, ChangeTally};
@@ -36,7 +36,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
         &self,
         namespace: &str,
         mut message: v1::ApplyBulkRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::ApplyBulkResponse::default();
@@ -69,14 +69,14 @@ impl BulkHandler {
         &self,
         plan: &BulkPlan,
         message: &v1::ApplyBulkRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ApplyBulkResponse, Error> {
         let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
         let mut progress = BulkToken {
-            preview_positions: preview.preview_positions,
+            preview_log_positions: preview.preview_log_positions,
             ..BulkToken::parse_for_plan("page_token", &message.page_token, plan)?
         };
-        if progress.preview_positions.len() != self.node.partitions().len() {
+        if progress.preview_log_positions.len() != self.node.partitions().len() {
             return Err(Error::invalid("token", "expected the token from the last page of a preview"));
         }
         if message.page_token.is_empty() {
@@ -92,15 +92,15 @@ impl BulkHandler {
             // If the change is a shift of due times, record its start (`false`).
             shifts::record_start_or_end(partition, plan, message, false).await?;
         }
-        let preview_mark = progress.preview_positions[progress.partition as usize].clone();
+        let preview_position = progress.preview_log_positions[progress.partition as usize].clone();
         // Without the count of the preview there is no total.
-        let mut tally = progress.tally.filter(|_| preview_mark.counted.is_some());
+        let mut tally = progress.tally.filter(|_| preview_position.trigger_count.is_some());
         let mut next_pass = None;
         let (mut response, cursor) = if let Some(tally) = tally.as_mut().filter(|tally| tally.is_recounting()) {
             let query = total::recount_query(plan);
             let page = partition.read_linearizable(|rows| read::list(rows, &query, progress.cursor())).await?;
             tally.add_recounted(
-                page.items.iter().filter(|view| total::looks_changed(plan, view, &preview_mark)).count() as u64,
+                page.items.iter().filter(|view| total::looks_changed(plan, view, &preview_position)).count() as u64,
             );
             (v1::ApplyBulkResponse::default(), page.next.map(encode_cursor))
         } else {
@@ -121,7 +121,7 @@ impl BulkHandler {
         if let Some(tally) = &mut tally {
             tally.add_page(response.changed, response.fired + response.outstanding);
             if cursor.is_none() && next_pass.is_none() {
-                tally.finish_partition_or_recount(preview_mark.counted());
+                tally.finish_partition_or_recount(preview_position.trigger_count());
             }
         }
         progress.tally = tally;
@@ -158,17 +158,18 @@ impl BulkHandler {
             next = progress.pop_postponed_page();
         }
         let mut response = v1::ApplyBulkResponse::default();
-        let mark = &progress.preview_positions[progress.partition as usize];
+        let preview_position = &progress.preview_log_positions[progress.partition as usize];
         let mut views = Vec::new();
         for view in items {
-            match plan.effect_on(&view, mark) {
+            match plan.effect_on(&view, preview_position) {
                 BulkEffect::Change if pass.includes(plan, &view) => views.push(view),
                 BulkEffect::FiredAfterPreview => response.fired += u64::from(pass.counts_fired()),
                 BulkEffect::Change | BulkEffect::Protected | BulkEffect::WillStillRun | BulkEffect::Ignore => {}
             }
         }
         if plan.ends_triggers() && pass == BulkPass::First {
-            views = partition.read_local(|rows| retain_safe_to_end(rows, plan, mark, views))?;
+            views =
+                partition.read_local(|rows| retain_without_selected_waiters(rows, plan, preview_position, views))?;
         }
         if plan.action == BulkAction::SkipToDeadLetters {
             let held = self.await_stop_and_find_held(partition, plan, &views).await?;
@@ -244,8 +245,8 @@ async fn propose(
     }
     if pass != BulkPass::Only && !views.is_empty() {
         // An entry unblocks triggers only after its commands, so none of these can release another.
-        let mut commands = Commands::default();
-        views.into_iter().for_each(|view| commands.append(Commands::of(plan.command_for(view))));
+        let mut commands = EncodedCommands::default();
+        views.into_iter().for_each(|view| commands.append(EncodedCommands::of(plan.command_for(view))));
         return partition.proposer().propose_bulk(commands)?.wait().await;
     }
     // Queue all commands before awaiting any, so that they share log entries and keep their order.
@@ -264,7 +265,7 @@ async fn abort(partition: &Replica, view: TriggerView) -> Result<Reply, Error> {
     let command = Abort { namespace, id, expected_generation: generation.number(), ..Abort::default() };
     match crate::triggers::abort_and_retry::abort(partition, command, generation).await {
         // The flag is whether this command stopped the trigger.
-        Ok((receipt, true)) => Ok(Reply::Decided(receipt)),
+        Ok((receipt, true)) => Ok(Reply::OutcomeDecided(receipt)),
         Ok((receipt, false)) => Ok(Reply::AlreadyDecided(receipt)),
         Err(Error::Refused { refusal, .. }) => Ok(Reply::Refused(refusal)),
         Err(error) => Err(error),

@@ -24,23 +24,25 @@ pub(super) fn read_page(
     plan: &BulkPlan,
     cursor: &[u8],
 ) -> Result<(Vec<TriggerView>, Option<Bytes>), StoreError> {
-    let namespace = &plan.query.namespace;
+    let namespace = &plan.trigger_filter.namespace;
     let mut views = Vec::new();
     let mut bytes = 0;
     let mut last_holders = Vec::new();
-    for (count, (row_key, row)) in queue_rows(rows, cursor, plan.query.limit + 1)?.into_iter().enumerate() {
-        if count.max(views.len()) >= plan.query.limit || bytes >= PAGE_BYTES_MAX {
+    for (count, (row_key, row)) in queue_rows(rows, cursor, plan.trigger_filter.limit + 1)?.into_iter().enumerate() {
+        if count.max(views.len()) >= plan.trigger_filter.limit || bytes >= PAGE_BYTES_MAX {
             return Ok((views, Some(row_key)));
         }
         if row.namespace != *namespace {
             continue;
         }
         // `member` is the trigger that waits in the queue.
-        let Some(job) = read::get(rows, namespace, &row.member.id)?.filter(|job| plan.matches(job)) else { continue };
-        if let Some(obstacles) = job.blocked_by.as_ref().filter(|obstacles| obstacles.key_holders != last_holders) {
-            last_holders.clone_from(&obstacles.key_holders);
+        let Some(job) = read::get_trigger(rows, namespace, &row.member.id)?.filter(|job| plan.matches(job)) else {
+            continue;
+        };
+        if let Some(obstacles) = job.blocked_by.as_ref().filter(|obstacles| obstacles.slot_holder_ids != last_holders) {
+            last_holders.clone_from(&obstacles.slot_holder_ids);
             for id in &last_holders {
-                views.extend(read::get(rows, namespace, id)?.filter(|holder| plan.matches(holder)));
+                views.extend(read::get_trigger(rows, namespace, id)?.filter(|holder| plan.matches(holder)));
             }
         }
         bytes += job.approximate_bytes();

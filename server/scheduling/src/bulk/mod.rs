@@ -30,7 +30,7 @@ use node::Node;
 use node::error::Error;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-pub(crate) use passes::has_blocked_trigger;
+pub(crate) use passes::has_blocked_trigger_in_topics;
 
 /// Answers the calls about bulk changes.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ const CONCURRENT_PAGES_MAX: usize = 4;
 
 impl BulkHandler {
     pub(crate) fn new(node: Node) -> BulkHandler {
-        node.queries().serve::<shifts::RecentShiftsQuery>();
+        node.queries().register::<shifts::RecentShiftsQuery>();
         BulkHandler { node, page_permits: Arc::new(Semaphore::new(CONCURRENT_PAGES_MAX)) }
     }
 

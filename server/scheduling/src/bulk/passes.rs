@@ -52,7 +52,7 @@ impl BulkPass {
     /// has to read the queues.
     pub fn initial_with_links(rows: &dyn Read, plan: &BulkPlan) -> Result<BulkPass, StoreError> {
         let is_large_shift = matches!(plan.action, BulkAction::Shift(_))
-            && read::list_by_time(rows, &plan.query, None, PAGE_ROWS_MAX)?.next.is_some();
+            && read::list_by_time(rows, &plan.trigger_filter, None, PAGE_ROWS_MAX)?.next.is_some();
         Ok(if is_large_shift { BulkPass::Queues } else { BulkPass::First })
     }
 
@@ -76,8 +76,10 @@ impl BulkPass {
             return concurrency_queues::read_page(rows, plan, cursor);
         }
         let after = Cursor::from_bytes(cursor);
-        let query =
-            ListQuery { only_blocked: plan.query.only_blocked || self.goes_backwards(plan), ..plan.query.clone() };
+        let query = ListQuery {
+            only_blocked: plan.trigger_filter.only_blocked || self.goes_backwards(plan),
+            ..plan.trigger_filter.clone()
+        };
         if self == BulkPass::Only && plan.action != BulkAction::Requeue {
             return read::list(rows, &query, after).map(|page| (page.items, page.next.map(encode_cursor)));
         }
@@ -113,7 +115,7 @@ impl BulkPass {
 
 /// Removes the triggers of a page that a selected trigger outside it waits for, directly or through others. Cancelling
 /// them would let that trigger fire. Links have no cycles, so a pass always finds some that it can cancel.
-pub(super) fn retain_safe_to_end(
+pub(super) fn retain_without_selected_waiters(
     rows: &dyn Read,
     plan: &BulkPlan,
     mark: &PreviewLogPosition,
@@ -128,7 +130,7 @@ pub(super) fn retain_safe_to_end(
         let waiter_ids = links.dependents.iter().map(|dependent| &dependent.id[..]).chain([&links.parent[..]]);
         for waiter_id in waiter_ids.filter(|waiter_id| !waiter_id.is_empty()) {
             if !obstacles.contains_key(waiter_id) {
-                let waiter = read::get(rows, &view.namespace, waiter_id)?;
+                let waiter = read::get_trigger(rows, &view.namespace, waiter_id)?;
                 obstacles.insert(waiter_id, waiter.filter(is_selected).and_then(|waiter| waiter.blocked_by));
             }
             let waits_for_view = |blocked_by: &Obstacles| {
@@ -151,15 +153,18 @@ pub(super) fn retain_safe_to_end(
 /// Returns whether a change needs more than one pass. Changes of dead letters do not, because those never move. Nor
 /// does a skip to the dead letters, which does not change blocked triggers.
 pub(super) fn needs_several_passes(rows: &dyn Read, plan: &BulkPlan) -> Result<bool, StoreError> {
-    let ListQuery { namespace, topic: name, .. } = &plan.query;
+    let ListQuery { namespace, topic: name, .. } = &plan.trigger_filter;
     let is_wanted =
         |topic: &Topic| topic.namespace == *namespace && name.as_ref().is_none_or(|wanted| *wanted == topic.name);
     Ok(matches!(plan.action, BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_))
-        && has_blocked_trigger(rows, is_wanted)?)
+        && has_blocked_trigger_in_topics(rows, is_wanted)?)
 }
 
 /// Returns whether one of the wanted topics has a blocked trigger.
-pub(crate) fn has_blocked_trigger(rows: &dyn Read, is_wanted: impl Fn(&Topic) -> bool) -> Result<bool, StoreError> {
+pub(crate) fn has_blocked_trigger_in_topics(
+    rows: &dyn Read,
+    is_wanted: impl Fn(&Topic) -> bool,
+) -> Result<bool, StoreError> {
     for topic in read::topics(rows)?.iter().filter(|topic| is_wanted(topic)) {
         if read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))?.0 > 0 {
             return Ok(true);

@@ -5,15 +5,15 @@
 
 use node::error::Error;
 use node::partition::Replica;
-use node::validate::{RESERVED_PREFIX, Violations};
-use node::wire::{MillisRange, delay_from_proto};
+use node::validate::{INTERNAL_NAME_PREFIX, Violations};
+use node::wire::{DurationBoundsMs, delay_from_proto};
 use prost::Message;
 use proto::v1;
-use scheduler::command::{self, Abort, Cancel, Kind, Requeue, Reschedule, Skip, When};
+use scheduler::command::{self, Abort, Cancel, CommandKind, Requeue, Reschedule, Skip, When};
 use scheduler::lane::Class;
 use scheduler::machine::SCHEDULING_HORIZON;
 use scheduler::read::{ListQuery, TriggerView};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use sha2::{Digest, Sha256};
 
 use super::token::PreviewLogPosition;
@@ -53,7 +53,7 @@ pub(super) enum BulkEffect {
 
 pub(super) struct BulkPlan {
     pub action: BulkAction,
-    pub query: ListQuery,
+    pub trigger_filter: ListQuery,
     /// The hash of the namespace and the change, which ties a token to this plan.
     pub change_hash: u64,
 }
@@ -64,7 +64,7 @@ impl BulkPlan {
         let hash =
             Sha256::new().chain_update(namespace).chain_update([0]).chain_update(change.encode_to_vec()).finalize();
         let change_hash = hash[..8].iter().fold(0, |digest, byte| digest << 8 | u64::from(*byte));
-        Violations::collect(|v| v.reject_reserved_namespace("namespace", namespace))?;
+        Violations::run_checks(|v| v.reject_reserved_namespace("namespace", namespace))?;
         let mut v = Violations::with_prefix("change.");
         let is_shift = change.action() == v1::BulkAction::Shift;
         v.require(is_shift || change.by.is_none(), "by", || "expected only with the action SHIFT".into());
@@ -79,7 +79,7 @@ impl BulkPlan {
                     &mut v,
                     "by",
                     &change.by.unwrap_or_default(),
-                    MillisRange(1, SCHEDULING_HORIZON.as_millis()),
+                    DurationBoundsMs(1, SCHEDULING_HORIZON.as_millis()),
                 );
                 BulkAction::Shift(shift.as_millis() as i64 * if change.earlier { -1 } else { 1 })
             }
@@ -110,11 +110,11 @@ impl BulkPlan {
         v.reject_reserved_name("filter.topic", &filter.topic);
         let mut query = ListQuery { limit: PAGE_TRIGGERS, ..filter_to_query(&mut v, namespace.to_owned(), filter) };
         if matches!(action, BulkAction::Requeue | BulkAction::DropDeadLetters) {
-            query.states = vec![Outcome::DeadLettered];
+            query.states = vec![TriggerStatus::DeadLettered];
         }
         let is_empty = query.due_from.zip(query.due_to).is_some_and(|(from, to)| to <= from);
         v.require(!is_empty, "filter.due_to", || "expected a time after due_from".into());
-        v.finish(BulkPlan { action, query, change_hash })
+        v.into_result(BulkPlan { action, trigger_filter: query, change_hash })
     }
 
     /// Returns whether the change ends triggers that others may wait for.
@@ -127,33 +127,34 @@ impl BulkPlan {
     }
 
     /// Returns the states that a preview lists.
-    pub fn previewed_states(&self) -> Vec<Outcome> {
+    pub fn previewed_states(&self) -> Vec<TriggerStatus> {
         match self.action {
             BulkAction::Cancel | BulkAction::Abort | BulkAction::Shift(_) | BulkAction::SkipToDeadLetters => {
-                vec![Outcome::Scheduled, Outcome::Fired]
+                vec![TriggerStatus::Scheduled, TriggerStatus::Fired]
             }
-            BulkAction::Requeue | BulkAction::DropDeadLetters => vec![Outcome::DeadLettered],
+            BulkAction::Requeue | BulkAction::DropDeadLetters => vec![TriggerStatus::DeadLettered],
         }
     }
 
     /// Returns whether a trigger of the namespace matches the filter.
     pub fn matches(&self, view: &TriggerView) -> bool {
-        self.query.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.query.matches(view)
+        self.trigger_filter.topic.as_ref().is_none_or(|topic| *topic == view.topic) && self.trigger_filter.matches(view)
     }
 
     /// Returns the effect of the change on a trigger that matches the filter.
-    pub fn effect_on(&self, view: &TriggerView, mark: &PreviewLogPosition) -> BulkEffect {
-        let is_unfinished = matches!(view.state, Outcome::Scheduled | Outcome::Fired | Outcome::Retrying);
+    pub fn effect_on(&self, view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
+        let is_unfinished =
+            matches!(view.state, TriggerStatus::Scheduled | TriggerStatus::Fired | TriggerStatus::Retrying);
         let belongs_to_record =
-            view.id.starts_with(RESERVED_PREFIX) && !view.id.starts_with(domain::series::WORK_ID_PREFIX);
+            view.id.starts_with(INTERNAL_NAME_PREFIX) && !view.id.starts_with(domain::series::WORK_ID_PREFIX);
         match self.action {
-            _ if view.generation.log_index() > mark.applied_index => BulkEffect::Ignore,
-            BulkAction::Requeue | BulkAction::DropDeadLetters => self.effect_on_dead_letter(view, mark),
+            _ if view.generation.log_index() > preview.applied_index => BulkEffect::Ignore,
+            BulkAction::Requeue | BulkAction::DropDeadLetters => self.effect_on_dead_letter(view, preview),
             // The server's own topics cannot be paused.
             BulkAction::SkipToDeadLetters
                 if is_unfinished
-                    && view.due.as_millis() <= mark.watermark_ms
-                    && !view.topic.starts_with(RESERVED_PREFIX) =>
+                    && view.due.as_millis() <= preview.watermark_ms
+                    && !view.topic.starts_with(INTERNAL_NAME_PREFIX) =>
             {
                 if view.lane.class() == Class::Blocked {
                     BulkEffect::Protected
@@ -167,8 +168,8 @@ impl BulkPlan {
             _ if is_unfinished && belongs_to_record => BulkEffect::Protected,
             BulkAction::Abort if is_unfinished => BulkEffect::Change,
             BulkAction::Abort => BulkEffect::Ignore,
-            _ if view.state == Outcome::Scheduled => BulkEffect::Change,
-            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > mark.applied_index) => {
+            _ if view.state == TriggerStatus::Scheduled => BulkEffect::Change,
+            _ if !belongs_to_record && view.receipt.fired.is_some_and(|fired| fired.index > preview.applied_index) => {
                 BulkEffect::FiredAfterPreview
             }
             _ if is_unfinished => BulkEffect::WillStillRun,
@@ -176,9 +177,9 @@ impl BulkPlan {
         }
     }
 
-    fn effect_on_dead_letter(&self, view: &TriggerView, mark: &PreviewLogPosition) -> BulkEffect {
+    fn effect_on_dead_letter(&self, view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
         // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
-        if view.lane.class() != Class::Dead || view.receipt.log_index > mark.applied_index {
+        if view.lane.class() != Class::Dead || view.receipt.log_index > preview.applied_index {
             return BulkEffect::Ignore;
         }
         // Reuse the validation of the single calls, which decides which internal triggers a caller may change.
@@ -203,20 +204,22 @@ impl BulkPlan {
         }
     }
 
-    pub fn command_for(&self, view: TriggerView) -> Kind {
+    pub fn command_for(&self, view: TriggerView) -> CommandKind {
         let namespace = view.namespace;
         let id = view.id;
         let expected_generation = view.generation.number();
         match self.action {
-            BulkAction::Cancel => Kind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() }),
-            BulkAction::Abort => Kind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
+            BulkAction::Cancel => {
+                CommandKind::Cancel(Cancel { namespace, id, expected_generation, ..Cancel::default() })
+            }
+            BulkAction::Abort => CommandKind::Abort(Abort { namespace, id, expected_generation, ..Abort::default() }),
             BulkAction::Shift(shift) => {
                 let links = view.content.as_ref().and_then(|content| content.links.as_ref());
                 let has_concurrency_key = links.is_some_and(|links| links.concurrency.is_some());
                 let due_before_blocking =
                     view.due.as_millis().saturating_sub(view.content.map_or(0, |stored| stored.blocked_ms));
                 let when = Some(When::At(due_before_blocking.saturating_add_signed(shift)));
-                Kind::Reschedule(Reschedule {
+                CommandKind::Reschedule(Reschedule {
                     namespace,
                     id,
                     expected_generation,
@@ -226,10 +229,12 @@ impl BulkPlan {
                     ..Default::default()
                 })
             }
-            BulkAction::SkipToDeadLetters => Kind::Skip(Skip { namespace, id, generation: expected_generation }),
-            BulkAction::Requeue => Kind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() }),
+            BulkAction::SkipToDeadLetters => CommandKind::Skip(Skip { namespace, id, generation: expected_generation }),
+            BulkAction::Requeue => {
+                CommandKind::Requeue(Requeue { namespace, id, expected_generation, ..Requeue::default() })
+            }
             BulkAction::DropDeadLetters => {
-                Kind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() })
+                CommandKind::Drop(command::Drop { namespace, id, expected_generation, ..Default::default() })
             }
         }
     }

@@ -1,6 +1,6 @@
 //! PreviewBulk: counts the triggers that a change would affect.
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire;
 use proto::v1;
@@ -19,7 +19,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
         &self,
         namespace: &str,
         mut message: v1::PreviewBulkRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::PreviewBulkResponse::default();
@@ -52,7 +52,7 @@ impl BulkHandler {
         &self,
         plan: &BulkPlan,
         message: &v1::PreviewBulkRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let mut progress = BulkToken::parse_for_plan("page_token", &message.page_token, plan)?;
         let partition = self.node.partition(progress.partition)?;
@@ -61,21 +61,21 @@ impl BulkHandler {
         }
         let partition = &partition.require_local_replica()?;
         let _permit = self.acquire_page_permit()?;
-        let query = ListQuery { states: plan.previewed_states(), ..plan.query.clone() };
+        let query = ListQuery { states: plan.previewed_states(), ..plan.trigger_filter.clone() };
         let (meta, page) = partition
             .read_linearizable(|rows| Ok((read::meta(rows)?, read::list(rows, &query, progress.cursor())?)))
             .await?;
         // The first page of a partition records its log position.
-        if progress.preview_positions.len() == progress.partition as usize {
-            progress.preview_positions.push(PreviewLogPosition {
+        if progress.preview_log_positions.len() == progress.partition as usize {
+            progress.preview_log_positions.push(PreviewLogPosition {
                 applied_index: meta.applied_index,
                 watermark_ms: meta.watermark_ms,
-                counted: Some(0),
+                trigger_count: Some(0),
             });
         }
         let mut response = v1::PreviewBulkResponse::default();
         for view in page.items {
-            let preview_position = &progress.preview_positions[progress.partition as usize];
+            let preview_position = &progress.preview_log_positions[progress.partition as usize];
             match plan.effect_on(&view, preview_position) {
                 BulkEffect::Change | BulkEffect::FiredAfterPreview
                     if may_be_counted_already(&view, preview_position) => {}
@@ -103,7 +103,7 @@ impl BulkHandler {
             }
         }
         // Here `first` still has a sample for every counted trigger of the page.
-        if let Some(counted) = &mut progress.preview_positions[progress.partition as usize].counted {
+        if let Some(counted) = &mut progress.preview_log_positions[progress.partition as usize].trigger_count {
             *counted = counted.saturating_add(response.first.len() as u64);
         }
         response.next_page_token =
@@ -111,7 +111,7 @@ impl BulkHandler {
         if response.next_page_token.is_empty() {
             response.token = BulkToken {
                 change_hash: progress.change_hash,
-                preview_positions: progress.preview_positions,
+                preview_log_positions: progress.preview_log_positions,
                 ..BulkToken::default()
             }
             .to_text();
@@ -129,5 +129,5 @@ fn may_be_counted_already(view: &TriggerView, preview_position: &PreviewLogPosit
     let has_waited = view.content.as_ref().is_some_and(|content| content.blocked_ms > 0);
     has_waited
         && view.due.as_millis().saturating_sub(1) > preview_position.watermark_ms
-        && preview_position.counted() > 0
+        && preview_position.trigger_count() > 0
 }

@@ -3,9 +3,9 @@
 //! A shift is a bulk change that moves due times. Repeating one moves the triggers twice, so a preview lists the recent
 //! shifts.
 
-use domain::shifts::{self, Command, Shift, Shifts};
+use domain::shifts::{self, Command, Shift, ShiftBusiness};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -28,18 +28,18 @@ pub(super) async fn record_start_or_end(
     }
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
     // A shift whose preview counted no triggers is not recorded.
-    if preview.preview_positions.iter().any(|position| position.counted != Some(0)) {
+    if preview.preview_log_positions.iter().any(|position| position.trigger_count != Some(0)) {
         // Only the parts of the token that identify the preview are stored, so that start and end match.
         let token = BulkToken {
             change_hash: preview.change_hash,
-            preview_positions: preview.preview_positions,
+            preview_log_positions: preview.preview_log_positions,
             ..BulkToken::default()
         }
         .to_text();
         let change = message.change.as_ref().map(Message::encode_to_vec).unwrap_or_default().into();
         replica
-            .commit_even_if_disk_low::<Shifts>(
-                &plan.query.namespace,
+            .commit_even_if_disk_low::<ShiftBusiness>(
+                &plan.trigger_filter.namespace,
                 Command { preview_token: token, change, is_finished },
             )
             .await?;
@@ -54,22 +54,22 @@ pub(super) async fn earlier_shifts(
     last_partition: &Replica,
     plan: &BulkPlan,
     oldest_created_ms: Option<u64>,
-    call: Call,
+    call: CallContext,
 ) -> Result<Vec<v1::BulkShift>, Error> {
     if !matches!(plan.action, BulkAction::Shift(_)) {
         return Ok(Vec::new());
     }
-    let query = RecentShiftsQuery { namespace: plan.query.namespace.clone() };
+    let query = RecentShiftsQuery { namespace: plan.trigger_filter.namespace.clone() };
     let started = node.query_partition(node.partition(0)?, &query, call).await?;
     let ended = query.run(last_partition).await?;
     let describe = |shift: Shift| {
         let change = v1::BulkChange::decode(shift.change).ok().filter(|change| may_overlap(plan, change))?;
         // After a restore into more partitions, an older token no longer covers them all, and is ignored.
         let token = BulkToken::parse(&shift.preview_token)
-            .filter(|token| token.preview_positions.len() == node.partitions().len())?;
+            .filter(|token| token.preview_log_positions.len() == node.partitions().len())?;
         // A shift never moves triggers that were created after its preview.
         if oldest_created_ms.is_some_and(|oldest_created_ms| {
-            token.preview_positions.iter().all(|position| position.watermark_ms < oldest_created_ms)
+            token.preview_log_positions.iter().all(|position| position.watermark_ms < oldest_created_ms)
         }) {
             return None;
         }
@@ -89,9 +89,9 @@ pub(super) async fn earlier_shifts(
 /// Returns whether a trigger can match both changes. Due ranges decide nothing, because a shift changes due times.
 fn may_overlap(plan: &BulkPlan, other: &v1::BulkChange) -> bool {
     other.filter.as_ref().is_some_and(|other| {
-        (other.topic.is_empty() || plan.query.topic.as_ref().is_none_or(|topic| *topic == other.topic))
+        (other.topic.is_empty() || plan.trigger_filter.topic.as_ref().is_none_or(|topic| *topic == other.topic))
             && plan
-                .query
+                .trigger_filter
                 .labels
                 .iter()
                 .all(|label| other.labels.get(&label.key).is_none_or(|value| *value == label.value))

@@ -25,7 +25,7 @@ pub(super) struct PreviewLogPosition {
     pub watermark_ms: u64,
     /// The triggers that the preview counted in this partition. Unset in a token that release 0.2.0 returned.
     #[prost(uint64, optional, tag = "3")]
-    pub counted: Option<u64>,
+    pub trigger_count: Option<u64>,
 }
 
 /// The progress of a preview or a change. It is neither signed nor stored: a caller who may make the call may change
@@ -37,7 +37,7 @@ pub(super) struct BulkToken {
     pub change_hash: u64,
     /// The log position of each partition that the preview has reached.
     #[prost(message, repeated, tag = "2")]
-    pub preview_positions: Vec<PreviewLogPosition>,
+    pub preview_log_positions: Vec<PreviewLogPosition>,
     /// The partition of the next page.
     #[prost(uint32, tag = "3")]
     pub partition: u32,
@@ -75,7 +75,7 @@ impl BulkToken {
             return Ok(BulkToken { change_hash: plan.change_hash, ..BulkToken::default() });
         }
         let belongs_to_plan = |token: &BulkToken| {
-            token.change_hash == plan.change_hash && token.partition as usize <= token.preview_positions.len()
+            token.change_hash == plan.change_hash && token.partition as usize <= token.preview_log_positions.len()
         };
         BulkToken::parse(text).filter(belongs_to_plan).ok_or_else(|| {
             Error::invalid(field, "expected the token of an earlier response for the same filter and change")

@@ -8,7 +8,7 @@
 
 use scheduler::lane::Class;
 use scheduler::read::{ListQuery, TriggerView};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 
 use super::plan::{BulkAction, BulkPlan};
 use super::token::PreviewLogPosition;
@@ -60,13 +60,18 @@ impl ChangeTally {
 /// Returns the query of a recount. It is wider than the filter, because a change can remove labels and errors, move due
 /// times or unblock triggers. An ended trigger also loses its requested due time.
 pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
-    let query =
-        ListQuery { labels: Vec::new(), only_blocked: false, dead_letters: None, due_to: None, ..plan.query.clone() };
+    let query = ListQuery {
+        labels: Vec::new(),
+        only_blocked: false,
+        dead_letter_filter: None,
+        due_to: None,
+        ..plan.trigger_filter.clone()
+    };
     match plan.action {
-        BulkAction::Cancel => ListQuery { states: vec![Outcome::Cancelled], ..query },
-        BulkAction::Abort => ListQuery { states: vec![Outcome::Cancelled, Outcome::Aborted], ..query },
+        BulkAction::Cancel => ListQuery { states: vec![TriggerStatus::Cancelled], ..query },
+        BulkAction::Abort => ListQuery { states: vec![TriggerStatus::Cancelled, TriggerStatus::Aborted], ..query },
         BulkAction::SkipToDeadLetters | BulkAction::DropDeadLetters => {
-            ListQuery { states: vec![Outcome::DeadLettered], ..query }
+            ListQuery { states: vec![TriggerStatus::DeadLettered], ..query }
         }
         BulkAction::Shift(_) | BulkAction::Requeue => ListQuery { states: Vec::new(), due_from: None, ..query },
     }
@@ -76,7 +81,8 @@ pub(super) fn recount_query(plan: &BulkPlan) -> ListQuery {
 pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &PreviewLogPosition) -> bool {
     // An ended trigger has no content.
     let content = view.content.as_ref();
-    let has_labels = content.is_none_or(|content| plan.query.labels.iter().all(|label| content.labels.contains(label)));
+    let has_labels =
+        content.is_none_or(|content| plan.trigger_filter.labels.iter().all(|label| content.labels.contains(label)));
     let is_new_version = view.generation.log_index() > at_preview.applied_index;
     let has_ended_since = !is_new_version && view.receipt.log_index > at_preview.applied_index;
     let was_moved_since = is_new_version
@@ -86,7 +92,8 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &Pr
     // Unblocking can have delayed a trigger beyond the filter's `due_to`, and an ended trigger no longer has its
     // requested time. That can only affect a trigger that was due when it ended.
     let may_be_delayed = view.due.since(view.receipt.decided_at).as_millis() <= 1;
-    let has_ended_since = has_ended_since && (may_be_delayed || plan.query.due_to.is_none_or(|to| view.due < to));
+    let has_ended_since =
+        has_ended_since && (may_be_delayed || plan.trigger_filter.due_to.is_none_or(|to| view.due < to));
     has_labels
         && match plan.action {
             BulkAction::Cancel | BulkAction::Abort => has_ended_since,

@@ -5,7 +5,7 @@ use domain::debounce::{DebounceCall, QUIET_MS_MAX, QUIET_MS_MIN, WAIT_MS_MAX};
 use node::error::Error;
 use node::time::zones::TimeZones;
 use node::validate::{LABELS_MAX, Violations};
-use node::wire::{MillisRange, delay_from_proto};
+use node::wire::{DurationBoundsMs, delay_from_proto};
 use proto::v1;
 use scheduler::command::Schedule;
 
@@ -21,14 +21,16 @@ pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> 
     let is_valid_id = domain::tag_id::is_valid(&request.id);
     v.require(is_valid_id, "id", || format!("expected {}", domain::tag_id::EXPECTED_FORMAT));
     let quiet_ms = match &request.quiet {
-        Some(quiet) => delay_from_proto(&mut v, "quiet", quiet, MillisRange(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis(),
+        Some(quiet) => {
+            delay_from_proto(&mut v, "quiet", quiet, DurationBoundsMs(QUIET_MS_MIN, QUIET_MS_MAX)).as_millis()
+        }
         None => {
             v.push("quiet", "expected the quiet period after the last call, such as 10s, got none");
             0
         }
     };
     let max_wait_ms = match &request.max_wait {
-        Some(wait) => delay_from_proto(&mut v, "max_wait", wait, MillisRange(quiet_ms, WAIT_MS_MAX)).as_millis(),
+        Some(wait) => delay_from_proto(&mut v, "max_wait", wait, DurationBoundsMs(quiet_ms, WAIT_MS_MAX)).as_millis(),
         None => 10 * quiet_ms,
     };
     let request_id = v.parse_request_id("request_id", &request.request_id);
@@ -57,8 +59,10 @@ pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> 
         ..Default::default()
     };
     // `""`: errors name the fields without a path prefix.
-    let content =
-        v.merge_result(validate_schedule(content, zones, ""))?.map(|checked| checked.command).unwrap_or_default();
+    let content = v
+        .collect_violations_from(validate_schedule(content, zones, ""))?
+        .map(|checked| checked.command)
+        .unwrap_or_default();
     let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };
-    v.finish(DebounceCall { trigger, quiet_ms, max_wait_ms, request_id })
+    v.into_result(DebounceCall { trigger, quiet_ms, max_wait_ms, request_id })
 }

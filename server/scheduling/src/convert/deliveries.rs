@@ -6,19 +6,19 @@ use bytes::Bytes;
 use node::error::Error;
 use node::validate::{self, Violations};
 use node::wire::{
-    MillisRange, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto,
+    DurationBoundsMs, child_counts_to_proto, delay_from_proto, delay_to_proto, dependency_to_proto,
     fencing_token_from_proto, fencing_token_to_proto, receipt_to_proto, status, timestamp_to_proto,
 };
 use prost::Message;
 use proto::v1;
 use scheduler::dispatcher::{
-    Delivery, HeldLease, Outcome, OutcomeResult, OutcomeVerdict, RetryHints, WorkProgress, WorkResult,
+    Delivery, ExecutorLeaseRef, OutcomeResult, OutcomeVerdict, ReportedOutcome, RetryHints, WorkProgress, WorkResult,
 };
 use scheduler::lane::Generation;
 use scheduler::record::Trigger;
 use scheduler::time::{Delay, Timestamp};
 
-use super::prefix_fields;
+use super::prefix_invalid_field_paths;
 
 const DAY_MS: u64 = 86_400_000;
 /// The message of a progress report is cut to this many characters.
@@ -33,8 +33,8 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
     // The row has been decoded before. If that fails now, the delivery has no content.
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
     // `inherited`: only a change of leader makes it uncertain whether the work has run before.
-    let inherited = delivery.is_in_doubt_only_by_failover(record.progress.as_ref());
-    let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
+    let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
+    let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
     let Delivery {
         topic,
         row,
@@ -42,13 +42,15 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         lease_duration: lease,
         is_certainly_first: first,
         is_offer,
-        needs_drain,
+        blocks_other_starts: needs_drain,
         ..
     } = delivery;
     // The position of a retry has the retry's due time, but the executor gets that of the first attempt.
-    let due =
-        record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
-    let requested_due = record.requested_due(due).map(timestamp_to_proto);
+    let due = record
+        .attempt_history
+        .as_ref()
+        .map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
+    let requested_due = record.requested_due_if_earlier(due).map(timestamp_to_proto);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let max_run_ms = topic.settings.max_run_ms;
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
@@ -69,7 +71,7 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
         labels: record.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         due: Some(timestamp_to_proto(due)),
         requested_due,
-        fired: Some(timestamp_to_proto(row.fired.time)),
+        fired: Some(timestamp_to_proto(row.firing_entry.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
         token: Some(fencing_token_to_proto(fencing)),
@@ -93,17 +95,17 @@ fn delivery_to_proto(partition: u32, delivery: Delivery) -> v1::Delivery {
 }
 
 /// Validates a lease that an executor sent. `field` is its path in the request.
-pub fn parse_lease(lease: v1::HeldLease, field: &str) -> Result<HeldLease, Error> {
-    check_lease(lease).map_err(|error| prefix_fields(&format!("{field}."), error))
+pub fn parse_lease(lease: v1::HeldLease, field: &str) -> Result<ExecutorLeaseRef, Error> {
+    check_lease(lease).map_err(|error| prefix_invalid_field_paths(&format!("{field}."), error))
 }
 
-fn check_lease(lease: v1::HeldLease) -> Result<HeldLease, Error> {
+fn check_lease(lease: v1::HeldLease) -> Result<ExecutorLeaseRef, Error> {
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", lease.namespace);
+    let namespace = v.check_namespace_or_default("namespace", lease.namespace);
     v.check_trigger_id("id", &lease.id);
     v.require(lease.token.is_some(), "token", || "expected the token of the delivery, got none".into());
     v.require(lease.attempt > 0, "attempt", || "expected the attempt of the delivery, from 1".into());
-    v.finish(HeldLease {
+    v.into_result(ExecutorLeaseRef {
         namespace: namespace.into(),
         id: lease.id.into(),
         generation: Generation::from_number(lease.generation),
@@ -118,7 +120,7 @@ fn progress_from_proto(v1::Progress { done, total, message }: v1::Progress) -> A
 }
 
 /// Converts a lease to its message in a response, which has no progress.
-pub fn lease_to_proto(lease: HeldLease) -> v1::HeldLease {
+pub fn lease_to_proto(lease: ExecutorLeaseRef) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -131,12 +133,13 @@ pub fn lease_to_proto(lease: HeldLease) -> v1::HeldLease {
 
 /// Validates an outcome that an executor reported. The returned outcome has the sequence number `sequence`, but an
 /// error names the executor's own number.
-pub fn parse_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
+pub fn parse_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<ReportedOutcome, Error> {
     let reported_sequence = outcome.sequence;
-    check_outcome(outcome, sequence).map_err(|error| prefix_fields(&format!("outcomes[{reported_sequence}]."), error))
+    check_outcome(outcome, sequence)
+        .map_err(|error| prefix_invalid_field_paths(&format!("outcomes[{reported_sequence}]."), error))
 }
 
-fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome, Error> {
+fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<ReportedOutcome, Error> {
     let lease = check_lease(v1::HeldLease {
         namespace: outcome.namespace,
         id: outcome.id,
@@ -162,15 +165,15 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             });
             // The triggers of gifts and orders keep no output, because an erasure of personal data would not reach it.
             let keeps_output =
-                !success.output.is_empty() && domain::triggers::TriggerOwner::from_trigger_id(&lease.id).is_none();
+                !success.output.is_empty() && domain::triggers::OwningRecordKind::from_trigger_id(&lease.id).is_none();
             let output = if keeps_output { success.output } else { Bytes::new() };
             v.check_payload("success.output", &output);
-            business_result.unwrap_or(WorkResult::Success { business: Bytes::new(), output })
+            business_result.unwrap_or(WorkResult::Success { business_command: Bytes::new(), output })
         }
         Some(ProtoOutcome::Retry(failure)) => {
             let after = failure
                 .retry_after
-                .map(|duration| delay_from_proto(&mut v, "retry.retry_after", &duration, MillisRange(0, DAY_MS)));
+                .map(|duration| delay_from_proto(&mut v, "retry.retry_after", &duration, DurationBoundsMs(0, DAY_MS)));
             let hints = RetryHints {
                 only_lengthens_backoff: failure.at_least,
                 needs_no_delay: false,
@@ -186,8 +189,12 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
         // The executor returns the lease.
         Some(ProtoOutcome::Release(release)) => WorkResult::Release { no_effect: release.no_effect },
         Some(ProtoOutcome::Snooze(snooze)) => {
-            let after =
-                delay_from_proto(&mut v, "snooze.after", &snooze.after.unwrap_or_default(), MillisRange(1, DAY_MS));
+            let after = delay_from_proto(
+                &mut v,
+                "snooze.after",
+                &snooze.after.unwrap_or_default(),
+                DurationBoundsMs(1, DAY_MS),
+            );
             let cause = snooze.cause();
             let hints = RetryHints {
                 only_lengthens_backoff: cause == v1::SnoozeCause::Throttled,
@@ -196,7 +203,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
             };
             let reason =
                 if snooze.reason.is_empty() { "snoozed".to_owned() } else { validate::truncate_error(snooze.reason) };
-            match domain::triggers::TriggerOwner::from_trigger_id(&lease.id) {
+            match domain::triggers::OwningRecordKind::from_trigger_id(&lease.id) {
                 // Older handlers of gifts and orders give no cause. They detect a possible duplicate by the attempt
                 // number, so their snooze has to count as an attempt.
                 Some(_) if cause == v1::SnoozeCause::Unspecified => WorkResult::Retry { error: reason, after, hints },
@@ -210,7 +217,7 @@ fn check_outcome(outcome: v1::DeliveryOutcome, sequence: u64) -> Result<Outcome,
     };
     // For the trigger that asks to approve an order, a success approves it, and a permanent failure rejects it.
     let result = domain::results::convert_if_order_approval(&lease.id, result);
-    v.finish(Outcome { sequence, lease, result })
+    v.into_result(ReportedOutcome { sequence, lease, result })
 }
 
 /// Converts the results of outcomes to messages for an executor.

@@ -17,11 +17,11 @@ use sha2::{Digest, Sha256};
 
 /// An encoded Schedule request. The encoding is canonical: fields are ordered by number, and labels by key.
 #[derive(Clone, Debug)]
-pub struct EncodedRequest(Vec<u8>);
+pub struct CanonicalScheduleBytes(Vec<u8>);
 
-impl EncodedRequest {
-    pub fn of(request: &ScheduleRequest) -> EncodedRequest {
-        EncodedRequest(request.encode_to_vec())
+impl CanonicalScheduleBytes {
+    pub fn of(request: &ScheduleRequest) -> CanonicalScheduleBytes {
+        CanonicalScheduleBytes(request.encode_to_vec())
     }
 
     /// Returns the hash that is stored with the trigger. It must never change, or a retry after an upgrade would be
@@ -48,7 +48,7 @@ impl EncodedRequest {
                 forms.extend(rewrite(&mut form).map(|()| form));
             }
         }
-        let mut unkeyed = forms.iter().map(|form| EncodedRequest::of(form).fingerprint());
+        let mut unkeyed = forms.iter().map(|form| CanonicalScheduleBytes::of(form).fingerprint());
         unkeyed.any(|unkeyed| {
             unkeyed == fingerprint || key.is_some_and(|key| key.keyed_fingerprint(unkeyed) == fingerprint)
         })
@@ -66,14 +66,14 @@ impl EncodedRequest {
         }
         let Ok(mut request) = ScheduleRequest::decode(&self.0[..]) else { return };
         let Some(()) = round_payload(&mut request) else { return };
-        let unkeyed = EncodedRequest::of(&request).fingerprint();
+        let unkeyed = CanonicalScheduleBytes::of(&request).fingerprint();
         let now = replica.current_time();
         let keyed = replica.payload_keyring().key(&command.namespace).ok().map(|key| key.keyed_fingerprint(unkeyed));
         // A failed read halts the replica, which then rejects the command.
         let is_stored = |fingerprint: &u64| {
             let find =
                 |rows: &dyn Read| read::has_fingerprint(rows, &command.namespace, &command.id, *fingerprint, now);
-            replica.point_read_local(find).unwrap_or_default()
+            replica.small_read_local(find).unwrap_or_default()
         };
         if let Some(stored) = [command.fingerprint, unkeyed].into_iter().chain(keyed).find(is_stored) {
             command.fingerprint = stored;

@@ -5,7 +5,7 @@ use std::mem::take;
 use node::replica::routing::hash_tag;
 use node::validate::{ID_CHARS_MAX, LABELS_MAX, Violations, quote_value};
 use proto::v1;
-use scheduler::command::{Children, Concurrency, Links};
+use scheduler::command::{Concurrency, Links, ParentOptions};
 use scheduler::record::links::PARENT_LABEL;
 
 /// The label that the server adds, so that lists and bulk changes can select the triggers of a key.
@@ -34,7 +34,9 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         depends_on: take(&mut request.depends_on),
         ignore_failed_dependencies: request.ignore_failed_dependencies,
         parent: take(&mut request.parent),
-        children: request.children.map(|settings| Children { wait_for_dead_letters: settings.wait_for_dead_letters }),
+        children: request
+            .children
+            .map(|settings| ParentOptions { wait_for_dead_letters: settings.wait_for_dead_letters }),
         // With `strict`, a dead letter still counts against the key's limit.
         concurrency: request.concurrency.take().map(|settings| Concurrency {
             key: settings.key,
@@ -133,6 +135,7 @@ fn example_id(name: &str, other: &str) -> String {
     if id == other {
         id += "-2";
     }
-    let is_valid = hash_tag(&id) == hash_tag(other) && Violations::collect(|v| v.check_trigger_id("id", &id)).is_ok();
+    let is_valid =
+        hash_tag(&id) == hash_tag(other) && Violations::run_checks(|v| v.check_trigger_id("id", &id)).is_ok();
     if is_valid { id } else { "job-{order-1}".into() }
 }

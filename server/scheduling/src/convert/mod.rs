@@ -21,7 +21,7 @@ pub use debounce::debounce_command;
 pub use deliveries::{
     deliveries_to_proto, lease_to_proto, outcome_error_result, outcome_results_to_proto, parse_lease, parse_outcome,
 };
-pub use fingerprint::EncodedRequest;
+pub use fingerprint::CanonicalScheduleBytes;
 pub use requests::{
     ValidatedSchedule, cancel_command, close_children_command, drop_dead_letter_command, parse_when, requeue_command,
     reschedule_command, run_now_command, updated_topic_settings, validate_schedule,
@@ -36,7 +36,7 @@ pub(crate) fn timestamp_field_from_ms(ms: u64) -> Option<prost_types::Timestamp>
 }
 
 /// Prefixes the invalid fields of an error with the path of their item, such as `items[3].`.
-pub(crate) fn prefix_fields(item_path: &str, error: Error) -> Error {
+pub(crate) fn prefix_invalid_field_paths(item_path: &str, error: Error) -> Error {
     let Error::Invalid(mut violations) = error else { return error };
     for violation in &mut violations {
         violation.field = format!("{item_path}{}", violation.field);

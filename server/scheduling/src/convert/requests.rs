@@ -5,12 +5,12 @@ use std::mem::take;
 use node::error::Error;
 use node::time::zones::TimeZones;
 use node::validate::Violations;
-use node::wire::{MillisRange, delay_from_proto, local_time_from_proto, timestamp_from_proto};
+use node::wire::{DurationBoundsMs, delay_from_proto, local_time_from_proto, timestamp_from_proto};
 use proto::v1;
 use scheduler::command::{self, IfExists, TopicSettings, When};
 use scheduler::lane::Class;
 
-use super::fingerprint::EncodedRequest;
+use super::fingerprint::CanonicalScheduleBytes;
 use super::links;
 
 /// Longest delay from now, in milliseconds: the horizon of ten years and some leap days.
@@ -26,7 +26,7 @@ pub(super) const RESTART_NEEDS_REQUEST_ID: &str = "expected a request id with if
 pub struct ValidatedSchedule {
     pub command: command::Schedule,
     /// The original request, for recognizing a retry.
-    pub original_request: EncodedRequest,
+    pub original_request: CanonicalScheduleBytes,
 }
 
 /// Validates a Schedule request. `prefix` is put before the paths of invalid fields, such as `items[3].`.
@@ -65,9 +65,9 @@ fn validate_schedule_fields(
     if has_links {
         links::fill_defaults(&mut v, &mut request);
     }
-    let original = EncodedRequest::of(&request);
+    let original = CanonicalScheduleBytes::of(&request);
     let links = has_links.then(|| links::take_links(&mut v, &mut request));
-    let namespace = v.check_namespace("namespace", request.namespace);
+    let namespace = v.check_namespace_or_default("namespace", request.namespace);
     v.reject_reserved_namespace("namespace", &namespace);
     let id = if request.id.is_empty() { uuid::Uuid::now_v7().to_string() } else { request.id };
     v.check_trigger_id("id", &id);
@@ -82,7 +82,7 @@ fn validate_schedule_fields(
     let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
         Some(requested) => {
-            delay_from_proto(&mut v, "late.skip_when_later_than", &requested, MillisRange(1_000, 30 * DAY_MS))
+            delay_from_proto(&mut v, "late.skip_when_later_than", &requested, DurationBoundsMs(1_000, 30 * DAY_MS))
                 .as_millis()
         }
         None => 0,
@@ -109,43 +109,43 @@ fn validate_schedule_fields(
         traceparent,
         links,
     };
-    v.finish(ValidatedSchedule { command, original_request: original })
+    v.into_result(ValidatedSchedule { command, original_request: original })
 }
 
 /// Validates a Cancel request. `prefix` is put before the paths of invalid fields.
 pub fn cancel_command(request: v1::CancelRequest, prefix: &str) -> Result<command::Cancel, Error> {
     let v1::CancelRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::with_prefix(prefix);
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     // Unlike `reject_reserved_name`, this allows the ids that the server generates for the work of series and for
     // debounced calls.
     v.reject_internal_id("id", &id);
     let request = v.parse_request_id("request_id", &request_id);
-    v.finish(command::Cancel { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::Cancel { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a CloseChildren request.
 pub fn close_children_command(request: v1::CloseChildrenRequest) -> Result<command::CloseChildren, Error> {
     let v1::CloseChildrenRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     v.reject_reserved_name("id", &id);
     let request = v.parse_request_id("request_id", &request_id);
-    v.finish(command::CloseChildren { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::CloseChildren { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a Reschedule request.
 pub fn reschedule_command(request: v1::RescheduleRequest, zones: &TimeZones) -> Result<command::Reschedule, Error> {
     let v1::RescheduleRequest { namespace, id, expected_generation, request_id, when } = request;
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     v.reject_reserved_name("id", &id);
     let request = v.parse_request_id("request_id", &request_id);
     let (when, local) = parse_when(&mut v, when, zones);
-    v.finish(command::Reschedule {
+    v.into_result(command::Reschedule {
         namespace,
         id,
         expected_generation,
@@ -160,11 +160,11 @@ pub fn reschedule_command(request: v1::RescheduleRequest, zones: &TimeZones) -> 
 pub fn run_now_command(request: v1::RunNowRequest) -> Result<command::RunNow, Error> {
     let v1::RunNowRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     v.reject_reserved_name("id", &id);
     let request = v.parse_request_id("request_id", &request_id);
-    v.finish(command::RunNow { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::RunNow { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a RequeueDeadLetter request. An internal trigger can be requeued only if it is safe to run again, such as
@@ -172,42 +172,42 @@ pub fn run_now_command(request: v1::RunNowRequest) -> Result<command::RunNow, Er
 pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command::Requeue, Error> {
     let v1::RequeueDeadLetterRequest { namespace, id, expected_generation, request_id } = request;
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     // Only the triggers of businesses have an owner.
-    if domain::triggers::TriggerOwner::from_trigger_id(&id).is_none() {
+    if domain::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
-    } else if let Err(advice) = domain::triggers::check_requeue(&id) {
+    } else if let Err(advice) = domain::triggers::check_dead_letter_requeue(&id) {
         v.push("id", format!("expected a dead letter that is safe to run again; drop this one, and {advice}"));
     }
     let request = v.parse_request_id("request_id", &request_id);
-    v.finish(command::Requeue { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::Requeue { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates a DropDeadLetter request.
 pub fn drop_dead_letter_command(request: v1::DropDeadLetterRequest) -> Result<command::Drop, Error> {
     let v1::DropDeadLetterRequest { namespace, id, expected_generation, request_id, reason: _ } = request;
     let mut v = Violations::new();
-    let namespace = v.check_namespace("namespace", namespace);
+    let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
     // A series replaces a timer that was dead-lettered, so nothing depends on it.
-    let is_timer = domain::series::series_of_timer(&id).is_some();
-    if !is_timer && domain::triggers::TriggerOwner::from_trigger_id(&id).is_none() {
+    let is_timer = domain::series::series_id_of_timer(&id).is_some();
+    if !is_timer && domain::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
-    } else if let Err(advice) = domain::triggers::check_drop(&id) {
+    } else if let Err(advice) = domain::triggers::check_dead_letter_drop(&id) {
         v.push("id", format!("expected a dead letter that nothing waits for; {advice}"));
     }
     let request = v.parse_request_id("request_id", &request_id);
-    v.finish(command::Drop { namespace, id, expected_generation, request_id: request })
+    v.into_result(command::Drop { namespace, id, expected_generation, request_id: request })
 }
 
 /// Validates `limits`, and returns the settings with these changes. Cluster-wide limits are stored as totals.
-/// `node::cluster::shares::even_share` divides them among the partitions.
+/// `node::cluster::shares::settings_with_even_share` divides them among the partitions.
 pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) -> Result<TopicSettings, Error> {
     let mut v = Violations::with_prefix("limits.");
     let mut after = before.clone();
     if let Some(lease) = &limits.lease {
-        after.lease_ms = delay_from_proto(&mut v, "lease", lease, MillisRange(1_000, 12 * HOUR_MS)).as_millis();
+        after.lease_ms = delay_from_proto(&mut v, "lease", lease, DurationBoundsMs(1_000, 12 * HOUR_MS)).as_millis();
     }
     if let Some(requested) = &limits.retry {
         let requested = parse_retry_policy(&mut v, "retry", requested);
@@ -240,14 +240,14 @@ pub fn updated_topic_settings(before: &TopicSettings, limits: &v1::TopicLimits) 
     }
     if let Some(retention) = &limits.retention {
         after.retention_ms =
-            delay_from_proto(&mut v, "retention", retention, MillisRange(1_000, 400 * DAY_MS)).as_millis();
+            delay_from_proto(&mut v, "retention", retention, DurationBoundsMs(1_000, 400 * DAY_MS)).as_millis();
     }
     if let Some(max_run) = &limits.max_run_time {
         let is_off = *max_run == prost_types::Duration::default();
-        let range = MillisRange(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
+        let range = DurationBoundsMs(if is_off { 0 } else { 1_000 }, 7 * DAY_MS);
         after.max_run_ms = delay_from_proto(&mut v, "max_run_time", max_run, range).as_millis();
     }
-    v.finish(after)
+    v.into_result(after)
 }
 
 fn set_unless_zero<T: Default + PartialEq>(setting: &mut T, requested: T) {
@@ -270,7 +270,7 @@ pub fn parse_when(
         }
         Some(ProtoWhen::At(at)) => (Some(When::At(timestamp_from_proto(v, "when.at", &at).as_millis())), None),
         Some(ProtoWhen::After(after)) => {
-            let after = delay_from_proto(v, "when.after", &after, MillisRange(0, AFTER_MS_MAX));
+            let after = delay_from_proto(v, "when.after", &after, DurationBoundsMs(0, AFTER_MS_MAX));
             (Some(When::After(after.as_millis())), None)
         }
         Some(ProtoWhen::Local(local)) => {
@@ -322,11 +322,11 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
     let initial = requested
         .initial_backoff
         .as_ref()
-        .map(|duration| delay_from_proto(v, &path("initial_backoff"), duration, MillisRange(1, HOUR_MS)));
+        .map(|duration| delay_from_proto(v, &path("initial_backoff"), duration, DurationBoundsMs(1, HOUR_MS)));
     let max = requested
         .max_backoff
         .as_ref()
-        .map(|duration| delay_from_proto(v, &path("max_backoff"), duration, MillisRange(1, DAY_MS)));
+        .map(|duration| delay_from_proto(v, &path("max_backoff"), duration, DurationBoundsMs(1, DAY_MS)));
     command::RetryPolicy {
         max_attempts: requested.max_attempts,
         initial_backoff_ms: initial.map_or(0, |delay| delay.as_millis()),
@@ -345,7 +345,7 @@ pub(crate) fn parse_retry_policy(v: &mut Violations, field: &str, requested: &v1
 #[cfg(test)]
 mod tests {
     use super::*;
-    use node::cluster::shares::even_share;
+    use node::cluster::shares::settings_with_even_share;
 
     fn request() -> v1::ScheduleRequest {
         v1::ScheduleRequest {
@@ -430,7 +430,7 @@ mod tests {
             when: Some(v1::When { when: Some(v1::when::When::After(prost_types::Duration { seconds, nanos: 0 })) }),
             ..request()
         };
-        let fingerprint = |request: &v1::ScheduleRequest| EncodedRequest::of(request).fingerprint();
+        let fingerprint = |request: &v1::ScheduleRequest| CanonicalScheduleBytes::of(request).fingerprint();
         assert_eq!(fingerprint(&delayed(5)), fingerprint(&delayed(5)));
         assert_ne!(fingerprint(&delayed(5)), fingerprint(&delayed(6)));
     }
@@ -452,13 +452,14 @@ mod tests {
     #[test]
     fn shares_add_up_to_the_limit_and_none_is_zero() {
         let settings = TopicSettings { rate_per_second_total: 10, concurrency_total: 9, ..Default::default() };
-        let shares: Vec<TopicSettings> = (0..4).map(|partition| even_share(&settings, partition, 4)).collect();
+        let shares: Vec<TopicSettings> =
+            (0..4).map(|partition| settings_with_even_share(&settings, partition, 4)).collect();
         assert_eq!(shares.iter().map(|share| share.rate_milli_per_second).sum::<u64>(), 10_000);
         assert_eq!(shares.iter().map(|share| share.concurrency_per_partition).sum::<u32>(), 9);
         let few = TopicSettings { concurrency_total: 1, ..Default::default() };
-        assert!((0..4).all(|partition| even_share(&few, partition, 4).concurrency_per_partition == 1));
+        assert!((0..4).all(|partition| settings_with_even_share(&few, partition, 4).concurrency_per_partition == 1));
         assert_eq!(
-            even_share(&TopicSettings::default(), 0, 4).concurrency_per_partition,
+            settings_with_even_share(&TopicSettings::default(), 0, 4).concurrency_per_partition,
             0,
             "unlimited stays unlimited"
         );

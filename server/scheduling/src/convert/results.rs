@@ -3,7 +3,7 @@
 use domain::gift::{ReportSent, ResolveSend, SendCheckResult, SendLater, SendUnknown};
 use domain::notification::NotificationReport;
 use domain::payment::{Outcome, RefundOutcome, SettlePayment, SettleRefund};
-use domain::{Kind, results};
+use domain::{CommandKind, results};
 use node::wire::channel_from_proto;
 use prost::Message;
 use prost_types::Any;
@@ -31,23 +31,27 @@ pub(crate) fn parse_business_result(trigger_id: &str, result: &Any) -> Result<Wo
 
 /// Decodes a result by its type name. `SendFound` is the result of asking the provider whether a gift was sent, and
 /// `Told` is the result of sending a notification. `round` is the gift's retry round, counted from 1.
-fn result_to_command(result: &Any) -> Result<Kind, String> {
+fn result_to_command(result: &Any) -> Result<CommandKind, String> {
     let name = result.type_url.rsplit('/').next().unwrap_or_default();
     Ok(match name {
-        "bosingak.payment.v1.PaymentOutcome" => Kind::SettlePayment(settle_payment(decode_result(result)?)),
-        "bosingak.payment.v1.RefundOutcome" => Kind::SettleRefund(settle_refund(decode_result(result)?)),
+        "bosingak.payment.v1.PaymentOutcome" => {
+            CommandKind::SettlePayment(payment_outcome_to_command(decode_result(result)?))
+        }
+        "bosingak.payment.v1.RefundOutcome" => {
+            CommandKind::SettleRefund(refund_outcome_to_command(decode_result(result)?))
+        }
         "bosingak.gift.v1.Sent" => {
             let v1::Sent { gift, round, channel, provider_id } = decode_result(result)?;
-            Kind::Sent(ReportSent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
+            CommandKind::Sent(ReportSent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
             // `outage` means that the provider is down, so that the round does not count as a failure.
             let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
-            Kind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
+            CommandKind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
         }
         "bosingak.gift.v1.SendUnknown" => {
             let v1::SendUnknown { gift, round, error, turn } = decode_result(result)?;
-            Kind::SendUnknown(SendUnknown { gift, round, error, turn })
+            CommandKind::SendUnknown(SendUnknown { gift, round, error, turn })
         }
         "bosingak.gift.v1.SendFound" => {
             let found: v1::SendFound = decode_result(result)?;
@@ -58,7 +62,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
             };
             let v1::SendFound { gift, provider_id, account, .. } = found;
             let by = "provider".to_owned();
-            Kind::ResolveSend(ResolveSend {
+            CommandKind::ResolveSend(ResolveSend {
                 gift,
                 check_result: kind.into(),
                 provider_id,
@@ -70,7 +74,7 @@ fn result_to_command(result: &Any) -> Result<Kind, String> {
         }
         "bosingak.notification.v1.Told" => {
             let notification::Told { gift, channel, provider_id, moot } = decode_result(result)?;
-            Kind::ReportNotification(NotificationReport {
+            CommandKind::ReportNotification(NotificationReport {
                 gift,
                 // `to_work_result` takes the number from the trigger's id.
                 trigger_number: 0,
@@ -92,7 +96,7 @@ fn decode_result<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
 }
 
-fn settle_payment(outcome: payment::PaymentOutcome) -> SettlePayment {
+fn payment_outcome_to_command(outcome: payment::PaymentOutcome) -> SettlePayment {
     use payment::payment_outcome::Kind;
     let kind = match outcome.kind() {
         Kind::Unspecified => Outcome::Unspecified,
@@ -113,7 +117,7 @@ fn settle_payment(outcome: payment::PaymentOutcome) -> SettlePayment {
     }
 }
 
-fn settle_refund(outcome: payment::RefundOutcome) -> SettleRefund {
+fn refund_outcome_to_command(outcome: payment::RefundOutcome) -> SettleRefund {
     use payment::refund_outcome::Kind;
     let kind = match outcome.kind() {
         Kind::Unspecified => RefundOutcome::Unspecified,
@@ -157,7 +161,8 @@ mod tests {
     fn a_notification_result_belongs_to_its_trigger() {
         let told = notification::Told { gift: "g".into(), provider_id: "m".into(), ..Default::default() };
         let result = any("bosingak.notification.v1.Told", told.encode_to_vec());
-        let Ok(WorkResult::Success { business, .. }) = parse_business_result(&trigger("g"), &result) else {
+        let Ok(WorkResult::Success { business_command: business, .. }) = parse_business_result(&trigger("g"), &result)
+        else {
             panic!("a command")
         };
         let expected = NotificationReport {
@@ -166,7 +171,10 @@ mod tests {
             provider_id: "m".into(),
             ..NotificationReport::default()
         };
-        assert_eq!(domain::Command::decode(business).expect("read").kind, Some(Kind::ReportNotification(expected)));
+        assert_eq!(
+            domain::Command::decode(business).expect("read").kind,
+            Some(CommandKind::ReportNotification(expected))
+        );
     }
 
     #[test]

@@ -1,15 +1,16 @@
 //! Releases up to 0.3.0 [rounded](protojson::legacy_rounded_payload) the numbers in `payloadJson` before storing it. A
 //! retry after an upgrade has the exact numbers, and would look like a different request. This module recognizes such
-//! retries of transactions and series. [`EncodedRequest`](super::EncodedRequest) does the same for single triggers.
+//! retries of transactions and series. [`CanonicalScheduleBytes`](super::CanonicalScheduleBytes) does the same for
+//! single triggers.
 
 use bytes::Bytes;
-use node::admission::TriggerIntake;
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use node::time::zones::TimeZones;
 use proto::v1;
 use proto::v1::operation::Operation as ProtoOperation;
 use rpc::calls::LeaderContext;
-use scheduler::command::{Change, Transact};
+use scheduler::command::{Transact, TransactChange};
 
 /// Returns the command of a transaction with its exact payloads, but with the fingerprints of the rounded ones. A
 /// fingerprint is the hash by which a retried request is recognized. Returns `None` if rounding changes no payload.
@@ -28,7 +29,7 @@ pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zon
     let mut command = super::transact_command(exact, zones).ok()?;
     let rounded = super::transact_command(rounded, zones).ok()?;
     for (operation, rounded) in command.operations.iter_mut().zip(rounded.operations) {
-        if let (Some(Change::Schedule(schedule)), Some(Change::Schedule(rounded))) =
+        if let (Some(TransactChange::Schedule(schedule)), Some(TransactChange::Schedule(rounded))) =
             (&mut operation.change, rounded.change)
         {
             schedule.fingerprint = rounded.fingerprint;
@@ -41,17 +42,17 @@ pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zon
 /// can only be a retry, and takes the stored payload if that is the rounded form of its own. Any other request stores
 /// the exact payload.
 pub(crate) fn encrypt_series_payload(
-    intake: &TriggerIntake<'_>,
+    intake: &NamespaceAdmission<'_>,
     leader: LeaderContext<'_>,
     id: &str,
     expected_version: u64,
     payload: &mut Bytes,
 ) -> Result<(), Error> {
     let rounded = if expected_version == 0 { None } else { protojson::legacy_rounded_payload(payload) };
-    intake.encrypt_payload(id, payload)?;
+    intake.encrypt_payload_if_configured(id, payload)?;
     let Some(mut rounded) = rounded.map(Bytes::from) else { return Ok(()) };
-    intake.encrypt_payload(id, &mut rounded)?;
-    let stored = leader.replica.point_read_local(|rows| domain::series::get(rows, leader.namespace, id))?;
+    intake.encrypt_payload_if_configured(id, &mut rounded)?;
+    let stored = leader.replica.small_read_local(|rows| domain::series::get(rows, leader.namespace, id))?;
     if stored.is_some_and(|series| series.version > expected_version && series.settings.template.payload == rounded) {
         *payload = rounded;
     }

@@ -8,7 +8,7 @@ use node::validate::{Violations, quote_value};
 use prost::Message;
 use proto::v1;
 use proto::v1::operation::Operation as ProtoOperation;
-use scheduler::command::{Change, Operation, Transact};
+use scheduler::command::{Operation, Transact, TransactChange};
 
 use super::requests::{
     RESTART_NEEDS_REQUEST_ID, cancel_command, reschedule_command, run_now_command, validate_schedule_operation,
@@ -35,10 +35,11 @@ pub fn transact_command(request: v1::TransactRequest, zones: &TimeZones) -> Resu
         v.require(!is_restart_if_exists || !request.request_id.is_empty(), "request_id", || {
             RESTART_NEEDS_REQUEST_ID.into()
         });
-        let change = v.merge_result(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
+        let change =
+            v.collect_violations_from(check_operation(requested, &path, &request.namespace, &traceparent, zones))?;
         operations.push(Operation { change });
     }
-    v.finish(Transact { operations, request_id })
+    v.into_result(Transact { operations, request_id })
 }
 
 fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
@@ -50,7 +51,7 @@ fn check_size(operations: &[v1::Operation]) -> Result<(), Error> {
     v.require(bytes <= OPERATIONS_BYTES_MAX, "operations", || {
         format!("expected at most {OPERATIONS_BYTES_MAX} bytes in all, got {bytes}")
     });
-    v.finish(())
+    v.into_result(())
 }
 
 /// Checks that the ids are distinct and have the same `{tag}`, because only that puts them into one partition in every
@@ -80,7 +81,7 @@ fn check_operation(
     namespace: &str,
     traceparent: &str,
     zones: &TimeZones,
-) -> Result<Change, Error> {
+) -> Result<TransactChange, Error> {
     let (kind, own_namespace, request_id) = match &mut requested {
         ProtoOperation::Schedule(request) => ("schedule", &mut request.namespace, &request.request_id),
         ProtoOperation::Cancel(request) => ("cancel", &mut request.namespace, &request.request_id),
@@ -103,13 +104,13 @@ fn check_operation(
             if request.traceparent.is_empty() {
                 traceparent.clone_into(&mut request.traceparent);
             }
-            validate_schedule_operation(request, zones).map(|checked| Change::Schedule(checked.command))
+            validate_schedule_operation(request, zones).map(|checked| TransactChange::Schedule(checked.command))
         }
         // The prefix for field paths is empty, because `v` adds it.
-        ProtoOperation::Cancel(request) => cancel_command(request, "").map(Change::Cancel),
-        ProtoOperation::Reschedule(request) => reschedule_command(request, zones).map(Change::Reschedule),
-        ProtoOperation::RunNow(request) => run_now_command(request).map(Change::RunNow),
+        ProtoOperation::Cancel(request) => cancel_command(request, "").map(TransactChange::Cancel),
+        ProtoOperation::Reschedule(request) => reschedule_command(request, zones).map(TransactChange::Reschedule),
+        ProtoOperation::RunNow(request) => run_now_command(request).map(TransactChange::RunNow),
     };
-    let change = v.merge_result(checked)?;
-    v.finish(change)?.ok_or_else(|| Error::Internal("an operation was rejected without a reason".into()))
+    let change = v.collect_violations_from(checked)?;
+    v.into_result(change)?.ok_or_else(|| Error::Internal("an operation was rejected without a reason".into()))
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::{FutureExt, TryFutureExt};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::DispatchEvent;
@@ -22,12 +22,12 @@ impl ExecutorHandler {
         &self,
         message: v1::CompleteRequest,
         caller: &Caller,
-        mut call: Call,
+        mut call: CallContext,
     ) -> Result<v1::CompleteResponse, Error> {
         let mut violations = Violations::new();
         violations.check_executor_name("executor", &message.executor);
         violations.check_batch_size("outcomes", message.outcomes.len());
-        violations.finish(())?;
+        violations.into_result(())?;
         // The outcome of a worker that has nothing else to do is not urgent, so the leader may defer it to its next
         // entry.
         if !call.forwarded {
@@ -74,7 +74,7 @@ impl ExecutorHandler {
         executor: &Arc<str>,
         outcomes: Vec<(usize, v1::DeliveryOutcome)>,
         omit_receipts: bool,
-        call: Call,
+        call: CallContext,
     ) -> Vec<(usize, v1::OutcomeResult)> {
         let indexes: Vec<(usize, u64)> = outcomes.iter().map(|(index, outcome)| (*index, outcome.sequence)).collect();
         let fail_all = |error: Error| -> Vec<(usize, v1::OutcomeResult)> {
@@ -98,7 +98,7 @@ impl ExecutorHandler {
             let message = v1::CompleteRequest { executor: executor.to_string(), outcomes, omit_receipts };
             let mut client = ExecutorServiceClient::new(channel);
             let response = client.complete(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
-            return match self.node.fitness().await_leader_response(partition, response).await {
+            return match self.node.fitness().await_unless_leader_lost(partition, response).await {
                 Ok(response) => indexes.into_iter().zip(response.into_inner().results).collect(),
                 Err(error) => fail_all(error),
             };
@@ -113,7 +113,7 @@ impl ExecutorHandler {
                 Err(error) => results.push((index, convert::outcome_error_result(sequence, error))),
             }
         }
-        let rejections = self.prepare_or_reject_outputs(partition.number(), &mut valid_outcomes).await;
+        let rejections = self.encrypt_or_reject_outputs(partition.number(), &mut valid_outcomes).await;
         results.extend(rejections.into_iter().map(|result| (result.sequence as usize, result)));
         if valid_outcomes.is_empty() {
             return results;
@@ -125,7 +125,7 @@ impl ExecutorHandler {
             let report = DispatchEvent::ReportOutcomesByCall {
                 executor,
                 outcomes: valid_outcomes,
-                can_wait: call.is_deferrable,
+                is_deferrable: call.is_deferrable,
                 reply,
             };
             dispatcher.send(partition.number(), report).await?;

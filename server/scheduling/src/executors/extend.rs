@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, TryFutureExt};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward;
 use node::error::Error;
 use node::leadership::dispatch::{DispatchEvent, PollerActivity, PollerName};
@@ -17,7 +17,7 @@ use proto::v1;
 use proto::v1::executor_service_client::ExecutorServiceClient;
 use rpc::auth::caller::Caller;
 use rpc::calls::LeaderHandler;
-use scheduler::dispatcher::HeldLease;
+use scheduler::dispatcher::ExecutorLeaseRef;
 use tokio::sync::oneshot;
 
 use super::ExecutorHandler;
@@ -31,17 +31,17 @@ impl ExecutorHandler {
         &self,
         message: v1::ExtendLeasesRequest,
         caller: &Caller,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ExtendLeasesResponse, Error> {
-        caller.check_namespace(&message.namespace)?;
+        caller.check_namespace_access(&message.namespace)?;
         let mut violations = Violations::new();
         violations.check_executor_name("executor", &message.executor);
-        let namespace = violations.check_namespace("namespace", message.namespace);
+        let namespace = violations.check_namespace_or_default("namespace", message.namespace);
         violations.reject_reserved_namespace("namespace", &namespace);
         violations.check_batch_size("leases", message.leases.len());
-        violations.finish(())?;
+        violations.into_result(())?;
         let mut response = v1::ExtendLeasesResponse::default();
-        let mut by_partition: BTreeMap<u32, Vec<HeldLease>> = BTreeMap::new();
+        let mut by_partition: BTreeMap<u32, Vec<ExecutorLeaseRef>> = BTreeMap::new();
         let mut leases = message.leases;
         let mut parsed_leases = Vec::new();
         for (index, lease) in leases.iter_mut().enumerate() {
@@ -100,7 +100,7 @@ impl ExecutorHandler {
 
     /// Reports a worker to all partitions that this node leads. A worker serves every partition, but a call of it may
     /// reach only one.
-    fn report_presence_here(&self, name: &PollerName, lease: &HeldLease) {
+    fn report_presence_here(&self, name: &PollerName, lease: &ExecutorLeaseRef) {
         let handler = self.clone();
         let name = name.clone();
         let lease = lease.clone();
@@ -129,14 +129,14 @@ impl ExecutorHandler {
         not_started: bool,
         reached_partitions: impl IntoIterator<Item = u32>,
     ) {
-        let call = Call::with_timeout(PRESENCE_TIMEOUT);
+        let call = CallContext::with_timeout(PRESENCE_TIMEOUT);
         let reached_partitions = BTreeSet::from_iter(reached_partitions);
         let other_partitions =
             self.node.partitions().iter().filter(|partition| !reached_partitions.contains(&partition.number()));
         let leaders =
-            other_partitions.filter_map(|partition| partition.raft_group().leadership().borrow().leader.clone());
+            other_partitions.filter_map(|partition| partition.raft_group().watch_leadership().borrow().leader.clone());
         let others = leaders.filter(|leader| leader.node != self.node.raft().id());
-        for endpoint in others.map(|leader| leader.endpoint).collect::<BTreeSet<_>>() {
+        for endpoint in others.map(|leader| leader.client_endpoint).collect::<BTreeSet<_>>() {
             let Ok(channel) = self.node.forwarder().channel(&endpoint) else { continue };
             let request = call.forwarded_request(v1::ExtendLeasesRequest {
                 executor: name.executor.to_string(),
@@ -151,16 +151,19 @@ impl ExecutorHandler {
     }
 
     /// Returns the topic of a lease. This node may never have seen a poll of its worker.
-    async fn topic_of(&self, lease: &HeldLease) -> Option<Arc<str>> {
+    async fn topic_of(&self, lease: &ExecutorLeaseRef) -> Option<Arc<str>> {
         let namespace = &*lease.namespace;
         let id = &*lease.id;
         if let Some(replica) = self.node.partition_of(namespace, id).local_replica() {
-            let trigger = replica.point_read_local(|rows| scheduler::read::get(rows, namespace, id)).ok()??;
+            let trigger = replica.small_read_local(|rows| scheduler::read::get_trigger(rows, namespace, id)).ok()??;
             return (trigger.generation == lease.generation).then(|| trigger.topic.into());
         }
         let request = v1::GetRequest { namespace: namespace.into(), id: id.into() };
         let trigger =
-            Box::pin(self.triggers.call_leader(request, Call::with_timeout(PRESENCE_TIMEOUT))).await.ok()?.trigger?;
+            Box::pin(self.triggers.handle_or_forward_to_leader(request, CallContext::with_timeout(PRESENCE_TIMEOUT)))
+                .await
+                .ok()?
+                .trigger?;
         (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 
@@ -170,22 +173,22 @@ impl ExecutorHandler {
         number: u32,
         executor: &str,
         namespace: &str,
-        leases: Vec<HeldLease>,
+        leases: Vec<ExecutorLeaseRef>,
         not_started: bool,
-        call: Call,
+        call: CallContext,
     ) -> Option<v1::ExtendLeasesResponse> {
-        let to_messages = |leases: Vec<HeldLease>| -> Vec<v1::HeldLease> {
+        let to_messages = |leases: Vec<ExecutorLeaseRef>| -> Vec<v1::HeldLease> {
             leases.into_iter().map(convert::lease_to_proto).collect()
         };
         let partition = self.node.partition(number).ok()?;
         match partition.wait_for_dispatcher().await {
             Ok(dispatcher) => {
                 let (reply, response) = oneshot::channel();
-                let event = DispatchEvent::ExtendByCall {
+                let event = DispatchEvent::ExtendLeasesWithoutStream {
                     executor: executor.into(),
                     namespace: namespace.into(),
                     leases,
-                    not_started,
+                    handlers_not_started: not_started,
                     reply,
                 };
                 dispatcher.send(number, event).await.ok()?;
@@ -197,7 +200,7 @@ impl ExecutorHandler {
             }
             Err(error) => {
                 let channel = self.node.forwarder().channel(&call.forwarding_address(&error)?).ok()?;
-                let with_progress = |lease: HeldLease| v1::HeldLease {
+                let with_progress = |lease: ExecutorLeaseRef| v1::HeldLease {
                     progress: lease.progress.as_deref().map(node::wire::progress_to_proto),
                     ..convert::lease_to_proto(lease)
                 };
@@ -210,7 +213,7 @@ impl ExecutorHandler {
                 let mut client = ExecutorServiceClient::new(channel);
                 let response =
                     client.extend_leases(call.forwarded_request(message)).map_err(forward::error_from_status).boxed();
-                Some(self.node.fitness().await_leader_response(partition, response).await.ok()?.into_inner())
+                Some(self.node.fitness().await_unless_leader_lost(partition, response).await.ok()?.into_inner())
             }
         }
     }

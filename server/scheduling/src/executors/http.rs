@@ -10,7 +10,7 @@ use node::validate::Violations;
 use proto::v1;
 use rpc::auth::caller::Caller;
 use rpc::http::exchange::RequestTimeout;
-use rpc::http::json::{JsonBody, JsonResponse, Path, fill_from_path};
+use rpc::http::json::{JsonBody, JsonResponse, Path, fill_or_match_path_parameter};
 use rpc::http::{HttpState, Problem};
 use serde_json::json;
 
@@ -24,8 +24,8 @@ pub(crate) async fn poll(
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
     let mut message: v1::PollRequest = body.parse_message()?;
-    fill_from_path(&mut message.namespace, &namespace, "namespace")?;
-    caller.check_subscription(&namespace, &message.topics)?;
+    fill_or_match_path_parameter(&mut message.namespace, &namespace, "namespace")?;
+    caller.check_subscription_access(&namespace, &message.topics)?;
     // End the poll if the caller loses its rights while it waits. Some callers cannot lose them.
     let revoked = api.gateway.watch_revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let response = tokio::select! {
@@ -45,7 +45,7 @@ pub(crate) async fn extend(
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
     let mut message: v1::ExtendLeasesRequest = body.parse_message()?;
-    fill_from_path(&mut message.namespace, &namespace, "namespace")?;
+    fill_or_match_path_parameter(&mut message.namespace, &namespace, "namespace")?;
     let handle = async |message, call| api.handler.renew_leases(message, &caller, call).await;
     JsonResponse::from_message(&api.answer_within_deadline("ExtendLeases", timeout, message, handle).await?)
 }
@@ -59,10 +59,10 @@ pub(crate) async fn complete(
     Path(namespace): Path<String>,
     body: JsonBody,
 ) -> Result<JsonResponse, Problem> {
-    let namespace = Violations::collect(|violations| violations.check_namespace("namespace", namespace))?;
+    let namespace = Violations::run_checks(|violations| violations.check_namespace_or_default("namespace", namespace))?;
     let mut message: v1::CompleteRequest = body.parse_message()?;
     for (index, outcome) in message.outcomes.iter_mut().enumerate() {
-        fill_from_path(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
+        fill_or_match_path_parameter(&mut outcome.namespace, &namespace, format_args!("outcomes[{index}].namespace"))?;
     }
     let handle = async |message, call| api.handler.complete_outcomes(message, &caller, call).await;
     let mut response = api.answer_within_deadline("Complete", timeout, message, handle).await?;

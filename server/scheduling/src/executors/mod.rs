@@ -46,7 +46,7 @@ pub(crate) struct ExecutorHandler {
 
 impl ExecutorHandler {
     pub fn new(node: Node, triggers: TriggerHandler) -> ExecutorHandler {
-        node.queries().serve::<readiness::AwaitReadinessQuery>();
+        node.queries().register::<readiness::AwaitReadinessQuery>();
         ExecutorHandler {
             output_budgets: outputs::OutputBudgets::new(&node),
             node,

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use node::Node;
-use node::admission::TriggerIntake;
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use proto::v1;
-use scheduler::dispatcher::{HeldLease, Outcome, WorkResult};
+use scheduler::dispatcher::{ExecutorLeaseRef, ReportedOutcome, WorkResult};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ExecutorHandler;
@@ -55,17 +55,17 @@ impl AsRef<[u8]> for BudgetedOutput {
 
 impl ExecutorHandler {
     /// Prepares the outputs of validated outcomes on the leader. Removes the rejected ones, and returns their results.
-    pub(super) async fn prepare_or_reject_outputs(
+    pub(super) async fn encrypt_or_reject_outputs(
         &self,
         partition: u32,
-        outcomes: &mut Vec<Outcome>,
+        outcomes: &mut Vec<ReportedOutcome>,
     ) -> Vec<v1::OutcomeResult> {
         let mut rejected_indexes = Vec::new();
         let mut results = Vec::new();
-        for (index, Outcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {
+        for (index, ReportedOutcome { sequence, lease, result }) in outcomes.iter_mut().enumerate() {
             if let WorkResult::Success { output, .. } = result
                 && !output.is_empty()
-                && let Err(error) = self.admit_output(partition, lease, output).await
+                && let Err(error) = self.encrypt_and_charge_output(partition, lease, output).await
             {
                 rejected_indexes.push(index);
                 results.push(convert::outcome_error_result(*sequence, error));
@@ -78,11 +78,16 @@ impl ExecutorHandler {
         results
     }
 
-    async fn admit_output(&self, partition: u32, lease: &HeldLease, output: &mut Bytes) -> Result<(), Error> {
+    async fn encrypt_and_charge_output(
+        &self,
+        partition: u32,
+        lease: &ExecutorLeaseRef,
+        output: &mut Bytes,
+    ) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.require_local_replica()?;
         // The intake applies the namespace's settings, here its encryption.
-        let intake = TriggerIntake::for_namespace(&self.node, &replica, &lease.namespace).await?;
-        intake.encrypt_payload(&lease.id, output)?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, &replica, &lease.namespace).await?;
+        intake.encrypt_payload_if_configured(&lease.id, output)?;
         *output = self.output_budgets.charged_copy(partition, output)?;
         Ok(())
     }

@@ -15,10 +15,10 @@ use futures::future::join_all;
 use node::error::Error;
 use node::leadership::dispatch::{TakenWork, Wakeup};
 use node::validate::Violations;
-use node::wire::{self, MillisRange};
+use node::wire::{self, DurationBoundsMs};
 use prost::Message;
 use proto::v1;
-use rpc::response_size::LISTED_BYTES_MAX;
+use rpc::response_size::RESPONSE_ITEMS_BYTES_MAX;
 use scheduler::dispatcher::Hello;
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ impl ExecutorHandler {
     pub(crate) async fn long_poll(&self, message: v1::PollRequest) -> Result<v1::PollResponse, Error> {
         let mut violations = Violations::new();
         violations.check_executor_name("executor", &message.executor);
-        let namespace: Arc<str> = violations.check_namespace("namespace", message.namespace).into();
+        let namespace: Arc<str> = violations.check_namespace_or_default("namespace", message.namespace).into();
         violations.reject_reserved_namespace("namespace", &namespace);
         violations.check_executor_topics("topics", &message.topics);
         violations.require((1..=DELIVERIES_MAX).contains(&message.max), "max", || {
@@ -56,13 +56,13 @@ impl ExecutorHandler {
         });
         let wait = message
             .wait
-            .map(|wait| wire::delay_from_proto(&mut violations, "wait", &wait, MillisRange(0, WAIT_MS_MAX)));
+            .map(|wait| wire::delay_from_proto(&mut violations, "wait", &wait, DurationBoundsMs(0, WAIT_MS_MAX)));
         check_lost_polls(&mut violations, "lost_poll_ids", &message.lost_poll_ids);
         let lists_itself = message.poll_id != 0 && message.lost_poll_ids.contains(&message.poll_id);
         violations.require(!lists_itself, "poll_id", || {
             "expected a new number for each poll, got one of lost_poll_ids".into()
         });
-        violations.finish(())?;
+        violations.into_result(())?;
         // A node is cut off if it cannot reach the leaders.
         self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
         let wait = capped_wait(wait.map_or(0, |wait| wait.as_millis()));
@@ -71,12 +71,12 @@ impl ExecutorHandler {
             namespace,
             topics: message.topics.into_iter().map(Arc::from).collect(),
             in_flight_max: message.max,
-            bytes_max: LISTED_BYTES_MAX - DELIVERY_BYTES_MAX,
+            bytes_max: RESPONSE_ITEMS_BYTES_MAX - DELIVERY_BYTES_MAX,
             is_poll: true,
-            instance: message.poll_id,
+            process_or_poll_id: message.poll_id,
             lost_polls: message.lost_poll_ids,
             accepts_offers: message.accepts_offers,
-            handlers: message.handlers.min(DELIVERIES_MAX),
+            handler_count: message.handlers.min(DELIVERIES_MAX),
             ..Hello::default()
         };
         let subscription = self.readiness_watches.subscribe(&self.node, &hello);
@@ -92,7 +92,7 @@ impl ExecutorHandler {
         poll.run(wait).boxed().await?;
         // A full response may have left work for the next poll.
         if poll.fan_out_max() == 0
-            && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_ready())
+            && let Some(partition) = poll.watch.hints().iter().position(|hint| hint.is_known_to_have_work())
         {
             poll.watch.waiting_polls.wake_one(partition);
         }
@@ -165,7 +165,7 @@ impl LongPoll {
     fn check_failures(&self) -> Result<(), Error> {
         let Poller { handler, hello, failures } = &self.poller;
         // The id of the poll is 0 if the worker gave none.
-        let can_be_listed_as_lost = hello.instance != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
+        let can_be_listed_as_lost = hello.process_or_poll_id != 0 && hello.lost_polls.len() < LOST_POLLS_MAX;
         match failures.find_failed_partition(&handler.node, PollFailure::StreamInterrupted) {
             Some(partition) if can_be_listed_as_lost || self.deliveries.is_empty() => {
                 Err(Error::OutcomeUnknown { reason: format!("the leader of partition {partition} did not respond") })
@@ -189,7 +189,7 @@ impl LongPoll {
             let hints = self.watch.hints();
             let count = fan_out.min(self.fan_out_max());
             let partitions =
-                self.selection.select_next(&hints, count, |partition| self.watch.last_ask_number(partition));
+                self.selection.select_next(&hints, count, |partition| self.watch.last_asked_sequence(partition));
             if partitions.is_empty() || now >= until {
                 return;
             }
@@ -230,7 +230,7 @@ impl LongPoll {
 
     /// Returns the number of partitions among which the rest of the response can be divided.
     fn fan_out_max(&self) -> usize {
-        let by_bytes = LISTED_BYTES_MAX.saturating_sub(self.deliveries_bytes) / (DELIVERY_BYTES_MAX + 1);
+        let by_bytes = RESPONSE_ITEMS_BYTES_MAX.saturating_sub(self.deliveries_bytes) / (DELIVERY_BYTES_MAX + 1);
         FAN_OUT_MAX.min(by_bytes).min((self.deliveries_max as usize).saturating_sub(self.deliveries.len()))
     }
 
@@ -243,7 +243,7 @@ impl LongPoll {
             self.watch.record_ask(partition);
             let max = deliveries_left / count + usize::from(index < deliveries_left % count);
             // A partition stops after the first delivery that exceeds its limit, so leave room for that delivery.
-            (partition, max as u32, (LISTED_BYTES_MAX - self.deliveries_bytes) / count - DELIVERY_BYTES_MAX)
+            (partition, max as u32, (RESPONSE_ITEMS_BYTES_MAX - self.deliveries_bytes) / count - DELIVERY_BYTES_MAX)
         });
         limits.collect()
     }

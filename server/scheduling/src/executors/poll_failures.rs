@@ -41,5 +41,5 @@ impl PollFailures {
 }
 
 fn term_of(partition: &Partition) -> u64 {
-    partition.raft_group().leadership().borrow().term
+    partition.raft_group().watch_leadership().borrow().term
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::forward;
 use proto::v1;
 use proto::v1::work_response::Message;
@@ -98,7 +98,13 @@ async fn release_late_deliveries(handler: ExecutorHandler, executor: Arc<str>, m
             let outcomes = late.into_iter().map(release_outcome).enumerate().collect();
             // If this fails, the leases expire. `true` omits the receipts from the results.
             handler
-                .complete_in_partition(partition, &executor, outcomes, true, Call::with_timeout(LATE_READ_TIMEOUT))
+                .complete_in_partition(
+                    partition,
+                    &executor,
+                    outcomes,
+                    true,
+                    CallContext::with_timeout(LATE_READ_TIMEOUT),
+                )
                 .await;
         }
     };

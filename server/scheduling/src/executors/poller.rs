@@ -63,7 +63,7 @@ impl Poller {
             Some(DispatcherLocation::Local(handle)) => {
                 let hello = Hello { in_flight_max: max, bytes_max, ..self.hello.clone() };
                 handle
-                    .ask(number, |reply| DispatchEvent::TakeWork(hello, reply))
+                    .send_and_await_reply(number, |reply| DispatchEvent::PollForWork(hello, reply))
                     .await
                     .map(ResponsePart::from)
                     .unwrap_or_default()
@@ -85,7 +85,7 @@ impl Poller {
         if let Some(handle) = partition.replica_if_leader().and_then(|replica| replica.dispatcher()) {
             return Some(DispatcherLocation::Local(handle));
         }
-        partition.leader_endpoint().filter(|_| partition.has_leader()).map(DispatcherLocation::Remote)
+        partition.leader_endpoint().filter(|_| partition.has_confirmed_leader()).map(DispatcherLocation::Remote)
     }
 
     /// Returns the hello for another node.
@@ -110,7 +110,7 @@ impl Poller {
             accepts_offers: self.hello.accepts_offers,
             // 0: the first credit is `max_in_flight`.
             credit: 0,
-            instance: self.hello.instance,
+            instance: self.hello.process_or_poll_id,
             // 0: the number of jobs that the worker can run at once is not given.
             handlers: 0,
         }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 const BUILT_IN_TOPIC_PREFIXES: [&str; 4] = ["gift.", "notify.", "payment.", "operator."];
 
 /// Returns the name of a session's executor, without the `/TOPIC` of a built-in pool.
-pub fn process_name<'a>(executor: &'a str, subscribed: &[Arc<str>]) -> &'a str {
+pub fn name_without_pool_suffix<'a>(executor: &'a str, subscribed_topics: &[Arc<str>]) -> &'a str {
     let is_pool = |topic: &str| {
-        subscribed.iter().min().is_some_and(|first| **first == *topic)
+        subscribed_topics.iter().min().is_some_and(|first| **first == *topic)
             && BUILT_IN_TOPIC_PREFIXES.iter().any(|prefix| topic.starts_with(prefix))
     };
     executor.rsplit_once('/').filter(|(_, topic)| is_pool(topic)).map_or(executor, |(name, _)| name)
@@ -22,7 +22,7 @@ mod tests {
 
     #[test]
     fn only_the_suffix_of_a_built_in_pool_is_removed() {
-        let name = |executor, topic: &str| process_name(executor, &[topic.into()]);
+        let name = |executor, topic: &str| name_without_pool_suffix(executor, &[topic.into()]);
         assert_eq!(name("shop/1/gift.send", "gift.send"), "shop/1");
         assert_eq!(name("shop/gift.send", "gift.find"), "shop/gift.send");
         assert_eq!(name("team/mail", "mail"), "team/mail");

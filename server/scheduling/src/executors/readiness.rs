@@ -49,7 +49,9 @@ impl AwaitReadinessQuery {
         let topics: Vec<Arc<str>> = self.topics.iter().map(|topic| topic.as_str().into()).collect();
         let (reply, changed) = oneshot::channel();
         let waiter = ReadinessWaiter { namespace, topics, known_readiness: decode(self.known_readiness), polls, reply };
-        dispatcher.send(replica.number(), DispatchEvent::AwaitReadiness(waiter, self.workers.clone())).await?;
+        dispatcher
+            .send(replica.number(), DispatchEvent::AwaitWorkAvailabilityChange(waiter, self.workers.clone()))
+            .await?;
         match tokio::time::timeout(Duration::from_millis(self.wait_ms.into()), changed).await {
             Ok(Ok(readiness)) => Ok(encode(Some(readiness))),
             Ok(Err(_)) => Err(replica.not_leader_error()),

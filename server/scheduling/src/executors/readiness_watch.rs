@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::leadership::dispatch::{PollingWorker, WaitingPolls};
 use node::partition::Partition;
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use parking_lot::Mutex;
 use scheduler::dispatcher::{Hello, Readiness};
 use tokio::time::Instant;
@@ -90,7 +90,7 @@ pub(super) struct Subscription {
 impl ReadinessWatches {
     /// Joins the watch of a poll's topics, and starts it if necessary. `hello` describes the polling worker.
     pub fn subscribe(&self, node: &Node, hello: &Hello) -> Subscription {
-        let Hello { ref namespace, ref topics, ref executor, handlers, .. } = *hello;
+        let Hello { ref namespace, ref topics, ref executor, handler_count: handlers, .. } = *hello;
         let mut key = WatchKey { namespace: namespace.clone(), topics: topics.to_vec() };
         key.topics.sort_unstable();
         key.topics.dedup();
@@ -136,9 +136,10 @@ impl ReadinessWatches {
     /// unreachable, wakes all polls so that they can fail.
     async fn maintain(&self, node: &Node, watch: &ReadinessWatch) {
         loop {
-            sleep_until_aligned_tick(HOUSEKEEPING_INTERVAL).await;
-            if node.check_leaders_reachable().is_err() || !node.partitions().iter().any(Partition::has_leader) {
-                watch.waiting_polls.wake_all();
+            sleep_until_process_wide_tick(HOUSEKEEPING_INTERVAL).await;
+            if node.check_leaders_reachable().is_err() || !node.partitions().iter().any(Partition::has_confirmed_leader)
+            {
+                watch.waiting_polls.end_all_waits();
             }
             let mut watches = self.0.lock();
             let mut workers = watch.workers.lock();
@@ -174,7 +175,7 @@ impl ReadinessWatch {
     }
 
     /// Returns a number that is lowest for the partition that was asked least recently.
-    pub fn last_ask_number(&self, partition: usize) -> u64 {
+    pub fn last_asked_sequence(&self, partition: usize) -> u64 {
         self.last_ask_numbers[partition].load(Ordering::Relaxed)
     }
 
@@ -195,7 +196,8 @@ impl ReadinessWatch {
             query.workers =
                 if now >= report_at || known_readiness.is_none() { self.polling_workers() } else { Vec::new() };
             // The first report may precede workers that start together, so the second one follows soon.
-            let are_all_waiting = known_readiness.is_some() && query.workers.iter().all(|worker| worker.idle_ms == 0);
+            let are_all_waiting =
+                known_readiness.is_some() && query.workers.iter().all(|worker| worker.time_without_poll_ms == 0);
             // The reports to all partitions stay on the same time grid, so that their queries share wake-ups and
             // packets.
             while report_at <= now {
@@ -224,7 +226,7 @@ impl ReadinessWatch {
             return readiness::decode(number);
         }
         let response = node
-            .query_partition(partition, query, Call::with_timeout(QUERY_TIMEOUT))
+            .query_partition(partition, query, CallContext::with_timeout(QUERY_TIMEOUT))
             .await
             .ok()
             .and_then(readiness::decode);
@@ -255,7 +257,7 @@ impl ReadinessWatch {
         reported
             .map(|(name, worker)| PollingWorker {
                 executor: name.to_string(),
-                idle_ms: worker.time_without_poll().as_millis() as u32,
+                time_without_poll_ms: worker.time_without_poll().as_millis() as u32,
                 handlers: worker.handler_count,
             })
             .collect()

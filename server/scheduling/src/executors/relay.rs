@@ -28,12 +28,12 @@ impl ExecutorHandler {
         let channel = self.node.forwarder().channel(leader)?;
         let mut client = ExecutorServiceClient::new(channel).max_decoding_message_size(forward::RESPONSE_BYTES_MAX);
         // Boxed, or the compiler cannot see that it is `Send`.
-        let opened = client.work(forward::forwarded_stream(requests)).boxed().await;
+        let opened = client.work(forward::forwarded_stream_request(requests)).boxed().await;
         opened.map(Response::into_inner)
     }
 
     /// Relays the stream of an executor to the leader.
-    pub(super) async fn relay_work(
+    pub(super) async fn relay_stream_to_leader(
         &self,
         partition: Partition,
         leader: &str,
@@ -42,7 +42,7 @@ impl ExecutorHandler {
     ) -> Result<MessageStream<Bytes>, Error> {
         let opening = self.open_stream_to(leader, requests(hello, inbound)).map_err(forward::error_from_status);
         // The wait fails soon after the leader changes, or this node is cut off from it.
-        let mut leader_responses = match self.node.fitness().await_leader_response(&partition, opening).await {
+        let mut leader_responses = match self.node.fitness().await_unless_leader_lost(&partition, opening).await {
             Ok(leader_responses) => leader_responses,
             // `GoAway` without a leader's address makes the executor reconnect and find the next leader.
             Err(Error::OutcomeUnknown { reason }) => {
@@ -63,7 +63,7 @@ impl ExecutorHandler {
                 Ok(())
             };
             tokio::select! {
-                ended = node.fitness().await_leader_response(&partition, relay) => {
+                ended = node.fitness().await_unless_leader_lost(&partition, relay) => {
                     if let Err(error) = ended {
                         let _ = sender.send(final_response(error)).await;
                     }

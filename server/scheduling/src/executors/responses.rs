@@ -5,7 +5,7 @@ use node::leadership::dispatch::SessionMessage;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::work_response::Message;
-use rpc::response_size::{LISTED_BYTES_MAX, split_to_fit};
+use rpc::response_size::{RESPONSE_ITEMS_BYTES_MAX, split_to_fit};
 
 use crate::convert;
 
@@ -15,14 +15,14 @@ pub(super) fn encode_outbound(partition: u32, outbound: SessionMessage) -> Vec<B
         SessionMessage::Deliveries(batch) => {
             Message::Deliveries(v1::Deliveries { deliveries: convert::deliveries_to_proto(partition, batch) })
         }
-        SessionMessage::Results(batch) => {
+        SessionMessage::OutcomeResults(batch) => {
             Message::Results(v1::OutcomeResults { results: convert::outcome_results_to_proto(partition, batch) })
         }
         SessionMessage::ShardsAssigned { topic, owned, version } => {
             // The executor owns `owned` of the topic's 1,024 shards.
             Message::Assignment(v1::ShardAssignment { topic: topic.to_string(), owned, total: 1_024, version })
         }
-        SessionMessage::Extended(extended) => Message::Extended(v1::ExtendResults {
+        SessionMessage::LeasesExtended(extended) => Message::Extended(v1::ExtendResults {
             extended: extended.extended.into_iter().map(convert::lease_to_proto).collect(),
             // The leases that the executor no longer holds.
             lost: extended.lost.into_iter().map(convert::lease_to_proto).collect(),
@@ -43,7 +43,7 @@ pub(super) fn encode_in_parts(message: Message) -> Vec<Bytes> {
             .into_iter()
             .map(|results| encode(Message::Results(v1::OutcomeResults { results })))
             .collect(),
-        Message::Extended(batch) if batch.encoded_len() > LISTED_BYTES_MAX => {
+        Message::Extended(batch) if batch.encoded_len() > RESPONSE_ITEMS_BYTES_MAX => {
             let extended = split_to_fit(batch.extended).into_iter();
             let extended = extended.map(|extended| v1::ExtendResults { extended, lost: Vec::new() });
             let lost =
@@ -73,13 +73,13 @@ mod tests {
     fn a_long_list_is_split_without_losing_an_item() {
         let count = 600_000;
         let result = |sequence| OutcomeResult { sequence, verdict: OutcomeVerdict::Superseded, receipt: None };
-        let parts = encode_outbound(0, SessionMessage::Results((0..count).map(result).collect()));
+        let parts = encode_outbound(0, SessionMessage::OutcomeResults((0..count).map(result).collect()));
         assert!(parts.len() > 1 && parts.iter().all(|part| part.len() < 3 << 20));
         let sequences = parts.into_iter().flat_map(|part| match v1::WorkResponse::decode(part).unwrap().message {
             Some(Message::Results(found)) => found.results.into_iter().map(|result| result.sequence),
             other => panic!("{other:?}"),
         });
         assert!(sequences.eq(0..count));
-        assert!(encode_outbound(0, SessionMessage::Results(Vec::new())).is_empty());
+        assert!(encode_outbound(0, SessionMessage::OutcomeResults(Vec::new())).is_empty());
     }
 }

@@ -9,7 +9,7 @@ use domain::triggers::{
 };
 use futures::future::join_all;
 use futures::{StreamExt, stream};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::security::api_keys::namespace_or_default;
 use node::wire::status::Reason;
@@ -100,16 +100,19 @@ impl ExecutorHandler {
         }
         let replica = self.node.partition_of(namespace, id).local_replica();
         let local_trigger =
-            replica.map(|replica| replica.point_read_local(|rows| scheduler::read::get(rows, namespace, id)));
+            replica.map(|replica| replica.small_read_local(|rows| scheduler::read::get_trigger(rows, namespace, id)));
         // A replica that is behind may have an earlier trigger with this id.
         if let Some(Ok(Some(trigger))) = local_trigger
             && trigger.generation.number() >= generation
         {
             return Ok(scope.allows_topic(&trigger.topic));
         }
-        let call = Call::with_timeout(self.node.config().call_timeout);
-        match Box::pin(self.triggers.call_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call))
-            .await
+        let call = CallContext::with_timeout(self.node.config().call_timeout);
+        match Box::pin(
+            self.triggers
+                .handle_or_forward_to_leader(v1::GetRequest { namespace: namespace.into(), id: id.into() }, call),
+        )
+        .await
         {
             Ok(response) => Ok(response
                 .trigger
@@ -194,9 +197,15 @@ fn check_result_in_scope(caller: &Caller, outcome: &v1::DeliveryOutcome) -> Resu
         return Ok(());
     };
     match result.type_url.rsplit('/').next().unwrap_or_default() {
-        "bosingak.payment.v1.PaymentOutcome" => caller.check_any_topic(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC]),
-        "bosingak.payment.v1.RefundOutcome" => caller.check_any_topic(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC]),
-        name if name.starts_with("bosingak.gift.") => caller.check_any_topic(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC]),
+        "bosingak.payment.v1.PaymentOutcome" => {
+            caller.check_allows_any_topic(&[PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC])
+        }
+        "bosingak.payment.v1.RefundOutcome" => {
+            caller.check_allows_any_topic(&[PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC])
+        }
+        name if name.starts_with("bosingak.gift.") => {
+            caller.check_allows_any_topic(&[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC])
+        }
         _ => Ok(()),
     }
 }

@@ -31,7 +31,7 @@ impl ReadinessHint {
     }
 
     /// Returns whether the partition is known to have work.
-    pub fn is_ready(self) -> bool {
+    pub fn is_known_to_have_work(self) -> bool {
         matches!(self.readiness, Some(Readiness::Ready(_)))
     }
 }
@@ -64,8 +64,8 @@ impl PartitionSelection {
     pub fn should_ask(&self, partition: usize, hint: ReadinessHint) -> bool {
         match self.exhausted_at_version[partition] {
             _ if self.woken_for_partition == Some(partition) => hint.readiness != Some(Readiness::Empty),
-            Some(version) => !self.is_about_to_respond && hint.is_ready() && hint.version != version,
-            None => self.asks_all_partitions || hint.is_ready() || hint.readiness.is_none(),
+            Some(version) => !self.is_about_to_respond && hint.is_known_to_have_work() && hint.version != version,
+            None => self.asks_all_partitions || hint.is_known_to_have_work() || hint.readiness.is_none(),
         }
     }
 

@@ -38,7 +38,7 @@ pub(super) const BUFFERED_RESPONSES: usize = 4;
 impl ExecutorService for ExecutorHandler {
     async fn poll(&self, request: Request<v1::PollRequest>) -> Result<Response<v1::PollResponse>, Status> {
         Caller::from_extensions(request.extensions())
-            .check_subscription(&request.get_ref().namespace, &request.get_ref().topics)?;
+            .check_subscription_access(&request.get_ref().namespace, &request.get_ref().topics)?;
         // A poll is limited by its own `wait`, and not by the call timeout.
         let response = self.long_poll(request.into_inner()).await.map_err(Status::from)?;
         Ok(Response::new(response))
@@ -67,12 +67,12 @@ impl ExecutorService for ExecutorHandler {
         calls::answer_unary_grpc(&self.node, "Leaders", request, async |_, _| {
             self.leader_lookup_rejector.reject_alternately_if_cut_off(&self.node)?;
             let leaders = self.node.partitions().iter().map(|partition| {
-                let leadership = partition.raft_group().leadership().borrow().clone();
+                let leadership = partition.raft_group().watch_leadership().borrow().clone();
                 let (endpoint, node) =
-                    leadership.leader.map_or_else(Default::default, |leader| (leader.endpoint, leader.node));
+                    leadership.leader.map_or_else(Default::default, |leader| (leader.client_endpoint, leader.node));
                 v1::PartitionLeader { partition: partition.number(), endpoint, node, term: leadership.term }
             });
-            let members = self.node.raft().members().into_iter().map(|member| member.endpoint);
+            let members = self.node.raft().members().into_iter().map(|member| member.client_endpoint);
             Ok(v1::LeadersResponse {
                 leaders: leaders.collect(),
                 endpoints: members.collect(),
@@ -125,7 +125,7 @@ impl ExecutorHandler {
         if caller.key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
         }
-        caller.check_subscription(&hello.namespace, &hello.topics)?;
+        caller.check_subscription_access(&hello.namespace, &hello.topics)?;
         self.remove_forbidden_leases(&caller, &mut hello.held).await;
         let (inbound, refusals) = self.filter_stream_by_scope(caller, inbound);
         Ok(refusals.merge_into(self.open_session(hello, inbound, may_forward).await?))
@@ -137,7 +137,7 @@ impl ExecutorHandler {
             .node
             .partitions()
             .iter()
-            .filter_map(|partition| partition.local_replica()?.point_read_local(read::meta).ok());
+            .filter_map(|partition| partition.local_replica()?.small_read_local(read::meta).ok());
         stored.find(|meta| meta.applied_index > 0).map(|meta| meta.epoch)
     }
 
@@ -160,14 +160,16 @@ impl ExecutorHandler {
         let dispatcher = match ready.unwrap_or_else(|_| Err(partition.not_leader_error())) {
             Ok(dispatcher) => dispatcher,
             Err(Error::NotLeader { leader, .. }) => match (leader, hello_to_forward) {
-                (Some(leader), Some(hello)) => return Ok(self.relay_work(partition, &leader, hello, inbound).await?),
+                (Some(leader), Some(hello)) => {
+                    return Ok(self.relay_stream_to_leader(partition, &leader, hello, inbound).await?);
+                }
                 (leader, _) => return Ok(not_leader_stream(leader)),
             },
             Err(error) => return Err(error.into()),
         };
         // Another node has forwarded a unary poll as a stream. It gets one batch of work.
         if hello.is_poll {
-            let work = dispatcher.ask(number, |reply| DispatchEvent::TakeWork(hello, reply)).await;
+            let work = dispatcher.send_and_await_reply(number, |reply| DispatchEvent::PollForWork(hello, reply)).await;
             return Ok(work.map_or_else(
                 || not_leader_stream(partition.leader_endpoint()),
                 |work| answer_remote_poll(work, inbound),
@@ -175,7 +177,10 @@ impl ExecutorHandler {
         }
         let (outbound, outbox) =
             dispatch::encoding_outbox(move |outbound| responses::encode_outbound(number, outbound));
-        let Some(welcome) = dispatcher.ask(number, |reply| DispatchEvent::Open { hello, outbound, reply }).await else {
+        let Some(welcome) = dispatcher
+            .send_and_await_reply(number, |reply| DispatchEvent::OpenSession { hello, outbound, reply })
+            .await
+        else {
             return Ok(not_leader_stream(partition.leader_endpoint()));
         };
         let session = SessionGuard { partition: number, id: welcome.session, dispatcher };
@@ -249,7 +254,7 @@ fn answer_remote_poll(mut work: TakenWork, inbound: MessageStream<v1::WorkReques
 pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     let mut violations = Violations::with_prefix("hello.");
     violations.check_executor_name("executor", &hello.executor);
-    let namespace = violations.check_namespace("namespace", hello.namespace);
+    let namespace = violations.check_namespace_or_default("namespace", hello.namespace);
     violations.reject_reserved_namespace("namespace", &namespace);
     violations.check_executor_topics("topics", &hello.topics);
     violations.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
@@ -260,7 +265,7 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         violations.check_executor_name("polled.executor", &polled.executor);
         super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);
     }
-    violations.finish(())?;
+    violations.into_result(())?;
     // Ignore invalid and excess leases. The executor sends the same list on its next stream, so rejecting the hello
     // would lock it out permanently.
     let held =
@@ -278,11 +283,11 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
         held_leases: held.collect(),
         bytes_max: if bytes_max == 0 { usize::MAX } else { bytes_max },
         is_poll,
-        credit: hello.credit,
-        instance: hello.instance,
+        reduced_initial_credit: hello.credit,
+        process_or_poll_id: hello.instance,
         lost_polls,
         accepts_offers: hello.accepts_offers,
-        handlers: hello.handlers.min(IN_FLIGHT_MAX),
+        handler_count: hello.handlers.min(IN_FLIGHT_MAX),
     })
 }
 
@@ -348,7 +353,12 @@ async fn parse_request(
                 let expected = format!("expected at most {IN_FLIGHT_MAX}, got {max_in_flight}");
                 return Err(Error::invalid("credit.max_in_flight", expected));
             }
-            DispatchEvent::Resize { session, in_flight_max: max_in_flight, withdrawn, credit: deliveries }
+            DispatchEvent::ChangeLimitAndCredit {
+                session,
+                in_flight_max: max_in_flight,
+                withdrawn_credit: withdrawn,
+                credit: deliveries,
+            }
         }
         Some(Message::Drain(_)) => DispatchEvent::Drain(session),
         Some(Message::Outcomes(report)) => {
@@ -358,7 +368,7 @@ async fn parse_request(
                     .map_err(|error| convert::outcome_error_result(sequence, error))
             });
             // Prepares the jobs' output data for the log, and removes the outcomes whose output is rejected.
-            results.extend(handler.prepare_or_reject_outputs(partition, &mut outcomes).await);
+            results.extend(handler.encrypt_or_reject_outputs(partition, &mut outcomes).await);
             let refused = (!results.is_empty()).then_some(ResponseMessage::Results(v1::OutcomeResults { results }));
             let event =
                 (!outcomes.is_empty()).then(|| DispatchEvent::ReportOutcomes(session, executor.clone(), outcomes));
@@ -371,12 +381,12 @@ async fn parse_request(
             });
             let refused =
                 (!lost.is_empty()).then(|| ResponseMessage::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
-            let not_started = extend.not_started;
+            let handlers_not_started = extend.not_started;
             // An empty request is passed on too, because executors use its response to confirm a drain.
             let event = (!leases.is_empty() || refused.is_none()).then_some(DispatchEvent::Extend {
                 session,
                 leases,
-                not_started,
+                handlers_not_started,
             });
             return Ok(ParsedRequest { event, rejection_response: refused });
         }

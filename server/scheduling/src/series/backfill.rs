@@ -2,15 +2,15 @@
 //! id is derived from its date and the backfill's name, which makes the call idempotent.
 
 use domain::series::{self, Date};
-use node::admission::TriggerIntake;
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::command::encrypted_payload::is_encrypted;
-use scheduler::command::{Kind, Schedule};
+use scheduler::command::{CommandKind, Schedule};
 use scheduler::reply::Reply;
 
-use super::calendar::RuleCalendar;
+use super::calendar::RuleWithDaysOff;
 use super::{SeriesHandler, manage, plan, times};
 
 const OCCURRENCES_MAX: usize = 1_000;
@@ -28,16 +28,16 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
             return Err(Error::invalid("name", "expected 1 to 16 characters of [a-z0-9-]"));
         }
         let mut series = manage::read_series(leader, &message.id).await?;
-        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &series.settings.rule)?;
+        let calendar = self.load_rule_with_days_off(leader.replica, leader.namespace, &series.settings.rule)?;
         // While the partition's time is stopped after a clock jump, a past date can seem to be in the future. Return
         // the clock's error then, so that the caller retries.
         let dates = requested_dates(&calendar, &message, leader.replica.current_time().as_millis())
             .map_err(|error| leader.replica.proposer().check_clock_not_held().err().unwrap_or(error))?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         // The series may have been stored before encryption was turned on for its namespace.
         if !is_encrypted(&series.settings.template.payload) {
-            intake.encrypt_payload(&series.id, &mut series.settings.template.payload)?;
+            intake.encrypt_payload_if_configured(&series.id, &mut series.settings.template.payload)?;
         }
         let schedule_for = |date: &Date| {
             let work = series::work_schedule_command(leader.namespace, &series, date);
@@ -47,7 +47,7 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
         let _quota_reservation = intake.reserve_quota_for_schedules(&work.iter().collect::<Vec<_>>()).await?;
         let mut response = v1::BackfillResponse::default();
         for chunk in work.chunks(IN_FLIGHT_MAX) {
-            let propose = |work: &Schedule| leader.replica.proposer().propose(Kind::Schedule(work.clone()));
+            let propose = |work: &Schedule| leader.replica.proposer().propose(CommandKind::Schedule(work.clone()));
             let proposed = chunk.iter().map(propose).collect::<Result<Vec<_>, _>>()?;
             for proposal in proposed {
                 match proposal.wait().await?.into_result(leader.replica.number())? {
@@ -62,15 +62,15 @@ impl LeaderHandler<v1::BackfillRequest> for SeriesHandler {
 }
 
 /// Returns the dates in the range of a request, oldest first.
-fn requested_dates(calendar: &RuleCalendar, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
+fn requested_dates(calendar: &RuleWithDaysOff, message: &v1::BackfillRequest, now: u64) -> Result<Vec<Date>, Error> {
     let from = calendar.resolve_time(times::parse_time("from_time", &message.from_time)?);
     let to = calendar.resolve_time(times::parse_time("to_time", &message.to_time)?);
     let invalid_to_time = |expected: String| Err(Error::invalid("to_time", format!("expected {expected}")));
-    if to <= from || to > plan::search_horizon(from) {
+    if to <= from || to > plan::latest_searched_time(from) {
         return invalid_to_time("a time after from_time, by at most ten years".into());
     }
     // The request includes `from` and excludes `to`, but `dates` excludes its start and includes its end.
-    let dates = calendar.dates(from.saturating_sub(1), to - 1).map(|occurrence| occurrence.date);
+    let dates = calendar.occurrences_after(from.saturating_sub(1), to - 1).map(|occurrence| occurrence.date);
     let dates: Vec<Date> =
         dates.filter(|date| !date.is_rejected_for_clock_change && !date.is_day_off).take(OCCURRENCES_MAX + 1).collect();
     match (dates.iter().find(|date| date.at > now), dates.get(OCCURRENCES_MAX)) {

@@ -33,7 +33,7 @@ const DAY_CHARS: usize = 10;
 
 /// A parsed rule with its time zone and its days off.
 #[derive(Debug)]
-pub struct RuleCalendar {
+pub struct RuleWithDaysOff {
     zone: TimeZone,
     recurrence: Recurrence,
     days_off: Option<DaysOff>,
@@ -85,10 +85,10 @@ pub enum ClockChange {
     RepeatedSecondPass,
 }
 
-impl RuleCalendar {
+impl RuleWithDaysOff {
     /// Parses a rule. The error names the invalid field of `series`. Add its holidays with
     /// [`with_named_calendars`](Self::with_named_calendars).
-    pub fn from_rule(rule: &Rule, zones: &TimeZones) -> Result<RuleCalendar, Error> {
+    pub fn from_rule(rule: &Rule, zones: &TimeZones) -> Result<RuleWithDaysOff, Error> {
         let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.schedule_field_name()), text);
         let zone = match rule.zone.as_str() {
             "" if rule.every_s > 0 => TimeZone::UTC,
@@ -101,7 +101,7 @@ impl RuleCalendar {
         if rule.every_s > 0 {
             // `false`: even in a repeated hour, resolve to only one timestamp.
             let first_s = start.map_or(0, |start| resolve_local(&zone, start, policy, false)[0].0);
-            return Ok(RuleCalendar {
+            return Ok(RuleWithDaysOff {
                 zone,
                 recurrence: Recurrence::Interval { first_s, step_s: rule.every_s.into() },
                 days_off,
@@ -117,11 +117,11 @@ impl RuleCalendar {
         };
         let local =
             LocalRule { days, times, start: start.unwrap_or(DateTime::MIN), policy, runs_every_hour: is_hourly };
-        Ok(RuleCalendar { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
+        Ok(RuleWithDaysOff { zone, recurrence: Recurrence::Local(Box::new(local)), days_off })
     }
 
     /// Adds the calendars that the rule names.
-    pub fn with_named_calendars(mut self, snapshot: CalendarSnapshot) -> RuleCalendar {
+    pub fn with_named_calendars(mut self, snapshot: CalendarSnapshot) -> RuleWithDaysOff {
         if let Some(days_off) = &mut self.days_off {
             days_off.snapshot = snapshot;
         }
@@ -130,12 +130,12 @@ impl RuleCalendar {
 
     /// Returns the dates after `after` and up to `until`, ordered by timestamp. No two have the same timestamp. Of a
     /// day off whose dates do not run, only the last date is returned, with `is_day_off` set.
-    pub fn dates(&self, after: u64, until: u64) -> impl Iterator<Item = Occurrence> + Clone {
+    pub fn occurrences_after(&self, after: u64, until: u64) -> impl Iterator<Item = Occurrence> + Clone {
         self.walk_dates(after, until, false)
     }
 
-    /// Works like [`dates`](Self::dates). `is_series_start` means that the series can run nothing up to `after`. A
-    /// later day off whose dates would move to before that time is then returned as a day off.
+    /// Works like [`occurrences_after`](Self::occurrences_after). `is_series_start` means that the series can run
+    /// nothing up to `after`. A later day off whose dates would move to before that time is then returned as a day off.
     pub(super) fn walk_dates(
         &self,
         after: u64,
@@ -160,9 +160,10 @@ impl RuleCalendar {
     }
 
     /// Returns the timestamps of the dates from `first` up to `until`, which is on the same day. This is much faster
-    /// than [`dates`](Self::dates), but returns `None` if a clock change or a moved day makes the day irregular.
+    /// than [`occurrences_after`](Self::occurrences_after), but returns `None` if a clock change or a moved day makes
+    /// the day irregular.
     pub(super) fn regular_day_timestamps(&self, first: u64, until: u64) -> Option<Vec<u64>> {
-        let (start, last) = self.day_bounds(self.day_of(first));
+        let (start, last) = self.first_and_last_ms(self.day_of(first));
         match &self.recurrence {
             Recurrence::Interval { step_s, .. } => Some((first..=until).step_by(*step_s as usize * 1_000).collect()),
             Recurrence::Local(_) if self.moves_dates() || last - start != 86_399_999 => None,
@@ -177,11 +178,11 @@ impl RuleCalendar {
     fn interval_date_at(&self, at_s: i64, step_s: i64) -> Date {
         let day = || self.day_of(at_s.cast_unsigned() * 1_000);
         let Some(note) = self.days_off.as_ref().and_then(|days_off| days_off.day_off_reason(day())) else {
-            return new_date(times::utc_name(at_s), at_s);
+            return new_date(times::format_utc_time(at_s), at_s);
         };
-        let rest_s = ((self.day_bounds(day()).1 / 1_000).cast_signed() - at_s).max(0);
+        let rest_s = ((self.first_and_last_ms(day()).1 / 1_000).cast_signed() - at_s).max(0);
         let last_s = at_s + rest_s / step_s * step_s;
-        Date { is_day_off: true, day_off_note: note, ..new_date(times::utc_name(last_s), last_s) }
+        Date { is_day_off: true, day_off_note: note, ..new_date(times::format_utc_time(last_s), last_s) }
     }
 
     /// Describes the rule and its days off in English.
@@ -221,8 +222,8 @@ impl RuleCalendar {
             self.days_off.iter().flat_map(|days_off| &days_off.snapshot.calendars).filter_map(CalendarExpiry::of);
         let named = named.filter_map(move |expiry| {
             let warning = expiry.warning(today)?;
-            let after = self.day_bounds(expiry.first_missing_day).0.saturating_sub(1).max(now);
-            self.dates(after, after.saturating_add(SCHEDULING_HORIZON.as_millis())).next().map(|_| warning)
+            let after = self.first_and_last_ms(expiry.first_missing_day).0.saturating_sub(1).max(now);
+            self.occurrences_after(after, after.saturating_add(SCHEDULING_HORIZON.as_millis())).next().map(|_| warning)
         });
         // A lunar rule has no dates after the end of its calendar, so only COUNT and UNTIL show where it ends.
         let lunar = rrule.filter(|rrule| rrule.is_lunar()).and_then(|rrule| {
@@ -303,7 +304,7 @@ impl RuleCalendar {
     }
 
     /// Returns the first and the last timestamp of a day in the zone of the rule.
-    pub(super) fn day_bounds(&self, day: civil::Date) -> (u64, u64) {
+    pub(super) fn first_and_last_ms(&self, day: civil::Date) -> (u64, u64) {
         let first = |day: civil::Date| self.resolve_time(TimeInput::Local(day.into()));
         (first(day), first(day.tomorrow().unwrap_or(day)).saturating_sub(1))
     }
@@ -326,7 +327,7 @@ impl RuleCalendar {
     }
 
     /// Returns the size of a clock change near this timestamp, or 0.
-    pub(super) fn clock_change_ms(&self, at: u64) -> u64 {
+    pub(super) fn nearby_clock_change_size_ms(&self, at: u64) -> u64 {
         let (smallest, largest) = offset_range(&self.zone, (at / 1_000).cast_signed());
         (largest - smallest).cast_unsigned() * 1_000
     }
@@ -371,7 +372,7 @@ fn resolve_local(
     policy: Policy,
     in_both_passes: bool,
 ) -> Vec<(i64, Option<ClockChange>)> {
-    let at = |offset: Offset, change| (times::local_to_seconds(local) - i64::from(offset.seconds()), change);
+    let at = |offset: Offset, change| (times::datetime_to_seconds_as_utc(local) - i64::from(offset.seconds()), change);
     match zone.to_ambiguous_timestamp(local).offset() {
         AmbiguousOffset::Unambiguous { offset } => vec![at(offset, None)],
         AmbiguousOffset::Gap { after, .. } if policy == Policy::Earlier => vec![at(after, Some(ClockChange::Skipped))],
@@ -402,7 +403,7 @@ struct LocalTimeWalk<'a> {
     days_off: Option<&'a DaysOff>,
     after_s: i64,
     until_s: i64,
-    /// See [`RuleCalendar::walk_dates`].
+    /// See [`RuleWithDaysOff::walk_dates`].
     is_series_start: bool,
     /// The last local time that the rule may name.
     last_local_time: DateTime,
@@ -417,7 +418,7 @@ struct LocalTimeWalk<'a> {
 
 impl<'a> LocalTimeWalk<'a> {
     fn new(
-        calendar: &'a RuleCalendar,
+        calendar: &'a RuleWithDaysOff,
         rule: &'a LocalRule,
         after_s: i64,
         mut until_s: i64,
@@ -427,10 +428,10 @@ impl<'a> LocalTimeWalk<'a> {
         let days_off = calendar.days_off.as_ref();
         let move_max_s = if calendar.moves_dates() { MOVE_DAYS_MAX as i64 * 86_400 } else { 0 };
         let end_s = until_s.saturating_add(CLOCK_CHANGE_MAX_S);
-        let mut last = times::seconds_to_local(end_s.saturating_add(move_max_s));
+        let mut last = times::seconds_to_utc_datetime(end_s.saturating_add(move_max_s));
         if let DayRule::Rrule(rrule) = &rule.days {
             last = rrule.last_allowed_time(last);
-            match rrule.until_utc().map(times::local_to_seconds) {
+            match rrule.until_utc().map(times::datetime_to_seconds_as_utc) {
                 // The end of the rule applies before a date moves.
                 Some(end_s) if move_max_s > 0 => {
                     last = last.min(zone.to_datetime(times::timestamp_from_seconds(end_s)))
@@ -439,11 +440,11 @@ impl<'a> LocalTimeWalk<'a> {
                 None => {}
             }
         }
-        let last_day = times::seconds_to_local(
-            (times::local_to_seconds(last) + move_max_s).min(until_s.saturating_add(CLOCK_CHANGE_MAX_S)),
+        let last_day = times::seconds_to_utc_datetime(
+            (times::datetime_to_seconds_as_utc(last) + move_max_s).min(until_s.saturating_add(CLOCK_CHANGE_MAX_S)),
         )
         .date();
-        let first = times::seconds_to_local(after_s + offset_range(zone, after_s).0).max(rule.start);
+        let first = times::seconds_to_utc_datetime(after_s + offset_range(zone, after_s).0).max(rule.start);
         let next = None;
         let day_plan = DayPlan::RunsOwnDates;
         let resolved = BTreeMap::new();
@@ -524,8 +525,10 @@ impl<'a> LocalTimeWalk<'a> {
             }
             let runs_twice =
                 is_hourly && matches!(change, Some(ClockChange::RepeatedFirstPass | ClockChange::RepeatedSecondPass));
-            let name =
-                times::local_name(local_before_move, runs_twice && change == Some(ClockChange::RepeatedSecondPass));
+            let name = times::format_local_time(
+                local_before_move,
+                runs_twice && change == Some(ClockChange::RepeatedSecondPass),
+            );
             let is_rejected = policy == Policy::Reject && change.is_some() && !runs_twice;
             let date = Date {
                 is_rejected_for_clock_change: is_rejected,
@@ -544,7 +547,7 @@ impl Iterator for LocalTimeWalk<'_> {
     fn next(&mut self) -> Option<Occurrence> {
         while let Some((day, index)) = self.next_day_and_time {
             let local = day.to_datetime(self.rule.times[index]);
-            let local_s = times::local_to_seconds(local);
+            let local_s = times::datetime_to_seconds_as_utc(local);
             // Stop resolving when the earliest resolved date is before every timestamp that `local` could have.
             if self
                 .resolved

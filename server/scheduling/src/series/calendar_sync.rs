@@ -4,16 +4,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use domain::calendar::{self, CHANGES_WATCH_KEY, Calendars, Command, Kind};
+use domain::calendar::{self, CHANGES_WATCH_KEY, CalendarBusiness, Command, CommandKind};
 use domain::series::Series;
 use domain::{keys, stored};
 use futures::future::try_join_all;
 use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 
-use super::timers::recalculate_next_date;
+use super::timers::move_next_date_if_outdated;
 
 /// How often to retry, and to look for changes that arrived in a snapshot and so without a notification.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -39,18 +39,18 @@ pub(crate) async fn run(node: Node, partition: Partition) {
 /// may have copied a calendar without moving the timers, or may have had other built-in holidays.
 async fn sync_while_leading(node: &Node, partition: &Partition) {
     // The key is a namespace and an id that stand for every calendar.
-    let mut watcher = node.partitions()[0].record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
-    let mut handled = None;
+    let mut watcher = node.partitions()[0].business_record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
+    let mut handled_counts = None;
     loop {
-        match sync_changed_namespaces(node, partition, handled.as_ref()).await {
-            Ok(changes) => handled = Some(changes),
+        match sync_changed_namespaces(node, partition, handled_counts.as_ref()).await {
+            Ok(changes) => handled_counts = Some(changes),
             Err(error) => {
                 tracing::debug!(partition = partition.number(), %error, "cannot follow the calendars; retrying");
             }
         }
         tokio::select! {
             () = watcher.changed() => {}
-            () = sleep_until_aligned_tick(RECHECK_INTERVAL) => {}
+            () = sleep_until_process_wide_tick(RECHECK_INTERVAL) => {}
         }
     }
 }
@@ -60,16 +60,16 @@ async fn sync_while_leading(node: &Node, partition: &Partition) {
 async fn sync_changed_namespaces(
     node: &Node,
     partition: &Partition,
-    handled: Option<&ChangeCounts>,
+    handled_counts: Option<&ChangeCounts>,
 ) -> Result<ChangeCounts, Error> {
     let settings_replica = &node.settings_replica()?;
     let replica = &partition.require_local_replica()?;
     let changes = settings_replica.read_local(calendar::change_counts_by_namespace)?;
-    if handled == Some(&changes) {
+    if handled_counts == Some(&changes) {
         return Ok(changes);
     }
     let is_changed =
-        |namespace: &String| handled.is_none_or(|handled| handled.get(namespace) != changes.get(namespace));
+        |namespace: &String| handled_counts.is_none_or(|handled| handled.get(namespace) != changes.get(namespace));
     replica.read_barrier().await?;
     for namespace in changes.keys() {
         if is_changed(namespace) {
@@ -83,9 +83,9 @@ async fn sync_changed_namespaces(
         })?;
         let mut moves = Vec::new();
         for (namespace, series) in page {
-            if !series.settings.rule.calendars().is_empty() && is_changed(&namespace) {
+            if !series.settings.rule.calendar_ids().is_empty() && is_changed(&namespace) {
                 moves.push(async move {
-                    match recalculate_next_date(node, replica, &namespace, &series.id).await {
+                    match move_next_date_if_outdated(node, replica, &namespace, &series.id).await {
                         // This node does not know the time zone of the series. The error is reported when its timer
                         // fires, so skip the series here.
                         Err(Error::Invalid(_)) => Ok(false),
@@ -106,11 +106,11 @@ async fn sync_changed_namespaces(
 async fn copy_calendars(settings_replica: &Replica, replica: &Replica, namespace: &str) -> Result<(), Error> {
     let calendars = settings_replica.read_local(|rows| calendar::list_including_deleted(rows, namespace))?;
     for newest in calendars {
-        if replica.point_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
+        if replica.small_read_local(|rows| calendar::get_or_empty(rows, namespace, &newest.id))?.version
             < newest.version
         {
-            let command = Command { id: newest.id.clone(), kind: Some(Kind::Copy(newest)) };
-            replica.commit_business_command::<Calendars>(namespace, command).await?;
+            let command = Command { id: newest.id.clone(), kind: Some(CommandKind::StoreIfNewer(newest)) };
+            replica.commit_business_command::<CalendarBusiness>(namespace, command).await?;
         }
     }
     Ok(())

@@ -1,6 +1,6 @@
 //! Converts series between the protocol and their stored form.
 
-use domain::series::{self, Missed, Overlap, Rule, SERIES_LABEL_KEY, Series, Settings, Template};
+use domain::series::{self, MissedDatePolicy, OverlapPolicy, Rule, SERIES_LABEL_KEY, Series, Settings, WorkTemplate};
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Partition;
 use node::partition::triggers::{priority_to_proto, retry_policy_to_proto};
@@ -15,7 +15,7 @@ use scheduler::command::Label;
 use scheduler::lane::Class;
 use scheduler::time::Delay;
 
-use super::calendar::{RuleCalendar, dialect_from_proto};
+use super::calendar::{RuleWithDaysOff, dialect_from_proto};
 use super::cron::{self, Cron};
 use super::days_off::{self, CalendarSnapshot};
 use super::status::series_status;
@@ -28,26 +28,26 @@ const SETTINGS_BYTES_MAX: usize = 4 * 1024;
 const RULE_BYTES_MAX: usize = 512;
 const INTERVAL_S_MAX: i64 = 366 * 86_400;
 
-/// Validates a series, and returns the canonical form in which it is stored and compared. [`RuleCalendar::from_rule`]
-/// parses the text of its rule.
+/// Validates a series, and returns the canonical form in which it is stored and compared.
+/// [`RuleWithDaysOff::from_rule`] parses the text of its rule.
 pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settings, Error> {
     series::check_id("series.id", &requested.id).map_err(invalid_field_from_refusal)?;
-    let rule = check_rule(&requested, zones)?;
+    let rule = validated_rule_from_proto(&requested, zones)?;
     let mut v = Violations::with_prefix("series.");
     // Over HTTP, the path of a series with this id would be that of the preview call.
     v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
     // The policy for a date that is found late.
     let missed = match v1::Missed::try_from(requested.missed) {
-        Ok(v1::Missed::Unspecified | v1::Missed::Latest) => Missed::Latest,
-        Ok(v1::Missed::None) => Missed::Never,
-        Ok(v1::Missed::All) => Missed::All,
+        Ok(v1::Missed::Unspecified | v1::Missed::Latest) => MissedDatePolicy::Latest,
+        Ok(v1::Missed::None) => MissedDatePolicy::Never,
+        Ok(v1::Missed::All) => MissedDatePolicy::All,
         Err(_) => return Err(Error::invalid("series.missed", "expected LATEST, NONE or ALL")),
     };
     // The policy for a date that comes before the previous work has ended.
     let overlap = match v1::Overlap::try_from(requested.overlap) {
-        Ok(v1::Overlap::Unspecified | v1::Overlap::Skip) => Overlap::Skip,
-        Ok(v1::Overlap::BufferOne) => Overlap::BufferOne,
-        Ok(v1::Overlap::Allow) => Overlap::Allow,
+        Ok(v1::Overlap::Unspecified | v1::Overlap::Skip) => OverlapPolicy::Skip,
+        Ok(v1::Overlap::BufferOne) => OverlapPolicy::BufferOne,
+        Ok(v1::Overlap::Allow) => OverlapPolicy::Allow,
         Err(_) => return Err(Error::invalid("series.overlap", "expected SKIP, BUFFER_ONE or ALLOW")),
     };
     let template = check_template(requested.trigger.unwrap_or_default())?;
@@ -56,11 +56,11 @@ pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settin
     v.require(size <= SETTINGS_BYTES_MAX, "trigger.payload", || {
         format!("expected at most {SETTINGS_BYTES_MAX} bytes for payload, labels and rule together, got {size}")
     });
-    v.finish(settings)
+    v.into_result(settings)
 }
 
 /// Validates the fields that determine the dates of a series.
-pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Rule, Error> {
+pub(super) fn validated_rule_from_proto(requested: &v1::Series, zones: &TimeZones) -> Result<Rule, Error> {
     let mut v = Violations::with_prefix("series.");
     let mut rule = Rule::default();
     match &requested.rule {
@@ -106,10 +106,10 @@ pub(super) fn check_rule(requested: &v1::Series, zones: &TimeZones) -> Result<Ru
         Ok(policy) => rule.clock_change = policy.into(),
         Err(_) => v.push("clock_change", "expected COMPATIBLE, EARLIER, LATER or REJECT"),
     }
-    v.finish(())?;
+    v.into_result(())?;
     if !requested.start.is_empty() {
         // `false` means the first occurrence of a local time that a clock change repeats.
-        rule.start = times::local_name(times::parse_start(&requested.start)?, false);
+        rule.start = times::format_local_time(times::parse_start(&requested.start)?, false);
     }
     Ok(rule)
 }
@@ -124,13 +124,16 @@ fn normalize_rule_text(v: &mut Violations, field: &str, requested: &str) -> Stri
         v.push(field, format!("expected at most {RULE_BYTES_MAX} bytes, got {}", requested.len()));
         return String::new();
     }
-    let words: Vec<String> =
-        requested.split_whitespace().map(input::text::normalize_ascii).filter(|word| !word.is_empty()).collect();
+    let words: Vec<String> = requested
+        .split_whitespace()
+        .map(input::text::fold_lookalikes_and_trim)
+        .filter(|word| !word.is_empty())
+        .collect();
     v.require(!words.is_empty(), field, || "expected a rule, got nothing".into());
     words.join(" ")
 }
 
-fn check_template(requested: v1::Template) -> Result<Template, Error> {
+fn check_template(requested: v1::Template) -> Result<WorkTemplate, Error> {
     let mut v = Violations::with_prefix("series.trigger.");
     v.check_topic("topic", &requested.topic);
     v.reject_reserved_name("topic", &requested.topic);
@@ -147,7 +150,7 @@ fn check_template(requested: v1::Template) -> Result<Template, Error> {
     v.require(!requested.labels.contains_key(SERIES_LABEL_KEY), "labels", || {
         format!("expected no label {SERIES_LABEL_KEY:?}: the server sets it to the id of the series")
     });
-    let template = Template {
+    let template = WorkTemplate {
         priority: parse_priority(&mut v, requested.priority) as u32,
         retry: requested.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry)),
         topic: requested.topic,
@@ -155,7 +158,7 @@ fn check_template(requested: v1::Template) -> Result<Template, Error> {
         payload: requested.payload,
         labels: requested.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
     };
-    v.finish(template)
+    v.into_result(template)
 }
 
 /// Converts a series to its message. Putting that message again changes nothing.
@@ -166,19 +169,19 @@ pub(super) fn series_to_proto(
     namespace: &str,
     now: u64,
 ) -> v1::Series {
-    let calendar = RuleCalendar::from_rule(&series.settings.rule, partition.time_zones())
+    let calendar = RuleWithDaysOff::from_rule(&series.settings.rule, partition.time_zones())
         .ok()
         .map(|calendar| calendar.with_named_calendars(snapshot));
     let status = series_status(&series, calendar.as_ref(), now);
     let missed = match series.settings.missed() {
-        Missed::Latest => v1::Missed::Latest,
-        Missed::Never => v1::Missed::None,
-        Missed::All => v1::Missed::All,
+        MissedDatePolicy::Latest => v1::Missed::Latest,
+        MissedDatePolicy::Never => v1::Missed::None,
+        MissedDatePolicy::All => v1::Missed::All,
     };
     let overlap = match series.settings.overlap() {
-        Overlap::Skip => v1::Overlap::Skip,
-        Overlap::BufferOne => v1::Overlap::BufferOne,
-        Overlap::Allow => v1::Overlap::Allow,
+        OverlapPolicy::Skip => v1::Overlap::Skip,
+        OverlapPolicy::BufferOne => v1::Overlap::BufferOne,
+        OverlapPolicy::Allow => v1::Overlap::Allow,
     };
     let Settings { rule, template, .. } = series.settings;
     let kind = match rule.every_s {
@@ -203,7 +206,7 @@ pub(super) fn series_to_proto(
     }
 }
 
-fn template_to_proto(template: Template, partition: &Partition, namespace: &str) -> v1::Template {
+fn template_to_proto(template: WorkTemplate, partition: &Partition, namespace: &str) -> v1::Template {
     let payload = partition.payload_keyring().decrypt_if_encrypted(namespace, template.payload);
     let retry = template.retry.map(|retry| {
         let policy = retry_policy_to_proto(retry);

@@ -12,7 +12,7 @@ use super::holidays;
 /// The maximum number of days by which an occurrence moves.
 pub(super) const MOVE_DAYS_MAX: usize = 31;
 /// The end of the note of an occurrence that would move into the past.
-pub(super) const TOO_EARLY_NOTE_SUFFIX: &str = "is before the series could run";
+pub(super) const MOVED_INTO_PAST_NOTE_SUFFIX: &str = "is before the series could run";
 const CALENDARS_MAX: usize = 8;
 const WEEKDAYS: [&str; 7] = ["MON", "TUE", "WED", "THU", "FRI", "SAT", "SUN"];
 const SATURDAY_AND_SUNDAY: u32 = 0b110_0000;
@@ -29,14 +29,17 @@ pub struct CalendarSnapshot {
 impl CalendarSnapshot {
     /// Reads the calendars of a rule. A calendar that does not exist has no days.
     pub fn read(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<CalendarSnapshot, StoreError> {
-        let calendars =
-            rule.calendars().iter().map(|id| calendar::get_or_empty(rows, namespace, id)).collect::<Result<_, _>>()?;
+        let calendars = rule
+            .calendar_ids()
+            .iter()
+            .map(|id| calendar::get_or_empty(rows, namespace, id))
+            .collect::<Result<_, _>>()?;
         Ok(CalendarSnapshot { calendars, change_count: CalendarSnapshot::read_change_count(rows, namespace, rule)? })
     }
 
     /// Reads only the number of changes.
     pub(super) fn read_change_count(rows: &dyn Read, namespace: &str, rule: &Rule) -> Result<u64, StoreError> {
-        if rule.calendars().is_empty() { Ok(0) } else { calendar::change_count(rows, namespace) }
+        if rule.calendar_ids().is_empty() { Ok(0) } else { calendar::change_count(rows, namespace) }
     }
 
     /// Returns the ids of the calendars that do not exist.
@@ -111,7 +114,7 @@ impl DaysOff {
             Some(to) if matches(to) || self.day_moved_here(to, &matches) != Some(day) => {
                 format!("{reason}, merged with the run on {to}")
             }
-            Some(to) if is_too_early(to) => format!("{reason}, and {to} {TOO_EARLY_NOTE_SUFFIX}"),
+            Some(to) if is_too_early(to) => format!("{reason}, and {to} {MOVED_INTO_PAST_NOTE_SUFFIX}"),
             // The occurrences move, and appear in the plan of the day to which they move.
             Some(_) => return None,
         };
@@ -201,7 +204,7 @@ pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_inte
 
 /// Checks the id of a calendar, which must be valid at every feature level.
 pub(super) fn check_calendar_id(v: &mut Violations, field: &str, id: &str) {
-    v.require(domain::tag_id::is_valid_before_level_3(id), field, || {
+    v.require(domain::tag_id::is_valid_at_every_level(id), field, || {
         format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))
     });
 }

@@ -4,13 +4,13 @@
 //! A `Date` is an occurrence: a name such as `2027-02-14T09:00`, and its timestamp. An occurrence on a day off, such as
 //! a holiday, may be *moved* to another day.
 
-use domain::series::{Date, Exclude, Kind, Series};
+use domain::series::{CommandKind, Date, Exclude, Series};
 use jiff::civil;
 use node::error::Error;
 use proto::series::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use super::calendar::RuleCalendar;
+use super::calendar::RuleWithDaysOff;
 use super::times::{self, SECOND_PASS_SUFFIX, TimeInput};
 use super::{SeriesHandler, manage, plan};
 
@@ -21,7 +21,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         message: v1::ExcludeOccurrenceRequest,
     ) -> Result<v1::ExcludeOccurrenceResponse, Error> {
         let series = manage::read_series(leader, &message.id).await?;
-        let calendar = self.load_rule_calendar(leader.replica, leader.namespace, &series.settings.rule)?;
+        let calendar = self.load_rule_with_days_off(leader.replica, leader.namespace, &series.settings.rule)?;
         let date = match times::parse_day(&message.local_time) {
             Some(day) if !means_midnight(&series, &calendar, day, message.undo) => {
                 day_exclusion(&series, &calendar, day, message.undo)?
@@ -31,7 +31,7 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
         let local_time = date.name.clone();
         // Only the name and the timestamp are stored, so that exclusions stay small.
         let date = Date { is_day_off: false, day_off_note: String::new(), ..date };
-        let exclude = Kind::Exclude(Exclude { date, undo: message.undo });
+        let exclude = CommandKind::Exclude(Exclude { date, undo: message.undo });
         // `replayed` is true if there was nothing to change.
         let (series, replayed) = self.change_series(leader, message.id, exclude).await?;
         Ok(v1::ExcludeOccurrenceResponse { series, local_time, replayed })
@@ -40,32 +40,35 @@ impl LeaderHandler<v1::ExcludeOccurrenceRequest> for SeriesHandler {
 
 /// Returns whether a day without a time means its occurrence at 00:00, as in release 0.2.0, and not the whole day. It
 /// does if that is the day's only occurrence, or is the exclusion to undo.
-fn means_midnight(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> bool {
-    let (first, last) = calendar.day_bounds(day);
-    let is_only_occurrence =
-        calendar.dates(first.saturating_sub(1), last).take(2).map(|occurrence| occurrence.date.at).eq([first]);
-    let is_undone = undo && series.excluded.iter().any(|date| date.at == first);
-    (is_only_occurrence || is_undone) && series.excluded.iter().all(|date| date.name != day.to_string())
+fn means_midnight(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date, undo: bool) -> bool {
+    let (first, last) = calendar.first_and_last_ms(day);
+    let is_only_occurrence = calendar
+        .occurrences_after(first.saturating_sub(1), last)
+        .take(2)
+        .map(|occurrence| occurrence.date.at)
+        .eq([first]);
+    let is_undone = undo && series.excluded_dates.iter().any(|date| date.at == first);
+    (is_only_occurrence || is_undone) && series.excluded_dates.iter().all(|date| date.name != day.to_string())
 }
 
 /// Returns the exclusion of a whole day. A day without occurrences is rejected, because it is probably a mistake.
-fn day_exclusion(series: &Series, calendar: &RuleCalendar, day: civil::Date, undo: bool) -> Result<Date, Error> {
+fn day_exclusion(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date, undo: bool) -> Result<Date, Error> {
     let name = day.to_string();
-    let (_, last) = calendar.day_bounds(day);
+    let (_, last) = calendar.first_and_last_ms(day);
     let has_occurrence = [day, calendar.effective_run_day(day)].into_iter().any(|runs_on| {
-        let (first, last) = calendar.day_bounds(runs_on);
-        let occurrence = calendar.dates(first.saturating_sub(1), last).next();
+        let (first, last) = calendar.first_and_last_ms(runs_on);
+        let occurrence = calendar.occurrences_after(first.saturating_sub(1), last).next();
         occurrence.is_some_and(|occurrence| calendar.belongs_to_day(&occurrence.date, &name))
     });
-    if has_occurrence || undo || series.excluded.iter().any(|date| date.name == name) {
+    if has_occurrence || undo || series.excluded_dates.iter().any(|date| date.name == name) {
         // The day can be excluded until its occurrences have run, which may be on another day.
-        return Ok(Date { name, at: calendar.day_bounds(calendar.effective_run_day(day)).1, ..Date::default() });
+        return Ok(Date { name, at: calendar.first_and_last_ms(calendar.effective_run_day(day)).1, ..Date::default() });
     }
     Err(not_an_occurrence(calendar, last, &name))
 }
 
 /// Returns the date that `text` names: a date of the rule, or one that was excluded under an earlier rule.
-fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Result<Date, Error> {
+fn find_named_date(series: &Series, calendar: &RuleWithDaysOff, text: &str) -> Result<Date, Error> {
     // When the clocks go back, an hour repeats. The suffix selects the second of two equal local times.
     let without_second_pass_suffix = text.trim_end().strip_suffix(SECOND_PASS_SUFFIX);
     let requested = times::parse_time("local_time", without_second_pass_suffix.unwrap_or(text))?;
@@ -74,7 +77,7 @@ fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Resu
         TimeInput::Local(local) => {
             let moved = calendar.effective_run_day(local.date()).to_datetime(local.time());
             (
-                times::local_name(local, without_second_pass_suffix.is_some()),
+                times::format_local_time(local, without_second_pass_suffix.is_some()),
                 calendar.resolve_time(TimeInput::Local(moved)),
             )
         }
@@ -84,17 +87,18 @@ fn find_named_date(series: &Series, calendar: &RuleCalendar, text: &str) -> Resu
         |date: &Date| date.name == name || (date.at == at && (name.is_empty() || calendar.names_dates_in_utc()));
     let dates_near = |at: u64| {
         // The timestamp of a local time may be on either side of a clock change.
-        let margin_ms = calendar.clock_change_ms(at) + 1;
-        calendar.dates(at.saturating_sub(margin_ms), at + margin_ms).map(|occurrence| occurrence.date)
+        let margin_ms = calendar.nearby_clock_change_size_ms(at) + 1;
+        calendar.occurrences_after(at.saturating_sub(margin_ms), at + margin_ms).map(|occurrence| occurrence.date)
     };
-    let occurrence = dates_near(at).chain(dates_near(moved_at)).chain(series.excluded.iter().cloned()).find(is_named);
+    let occurrence =
+        dates_near(at).chain(dates_near(moved_at)).chain(series.excluded_dates.iter().cloned()).find(is_named);
     // A moved occurrence is also known by the local time at which it runs.
     let moved_here = || dates_near(at).find(|date| date.at == at && !date.day_off_note.is_empty());
     occurrence.or_else(moved_here).ok_or_else(|| not_an_occurrence(calendar, at, text))
 }
 
-fn not_an_occurrence(calendar: &RuleCalendar, at: u64, text: &str) -> Error {
-    let next = calendar.dates(at.saturating_sub(1), plan::search_horizon(at)).next();
+fn not_an_occurrence(calendar: &RuleWithDaysOff, at: u64, text: &str) -> Error {
+    let next = calendar.occurrences_after(at.saturating_sub(1), plan::latest_searched_time(at)).next();
     let hint = next.map_or_else(String::new, |next| format!("; the next one is {}", next.date.name));
     let text = input::text::truncate(text, 64);
     Error::invalid("local_time", format!("expected an occurrence of the series, got {text:?}{hint}"))

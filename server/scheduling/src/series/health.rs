@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use domain::series::{self, NotRunReason, TIMER_TOPIC};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
@@ -23,16 +23,15 @@ const ANSWER_TIMEOUT: Duration = Duration::from_millis(500);
 /// Writes the metrics of the partitions that this node leads. The counts are stored, so a new leader continues them.
 pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.begin_counter(NOT_RUN_METRIC, "Occurrences of series that did not run. Labels: namespace, partition, reason.");
-    for partition in led_replicas {
-        for namespace in namespaces_with_series(partition) {
+    for replica in led_replicas {
+        for namespace in namespaces_with_series(replica) {
             // Report zeros too: `rate()` misses the increase from no sample to the first one.
             for reason in NotRunReason::ALL {
-                let Ok(count) = partition.point_read_local(|rows| series::not_run_count(rows, &namespace, reason))
-                else {
+                let Ok(count) = replica.small_read_local(|rows| series::not_run_count(rows, &namespace, reason)) else {
                     continue;
                 };
                 let namespace = namespace.clone();
-                let number = partition.number().to_string();
+                let number = replica.number().to_string();
                 let labels = [("namespace", namespace), ("partition", number), ("reason", reason.name().to_owned())];
                 page.add_sample(&labels, count as f64);
             }
@@ -42,16 +41,13 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
         SKIPPING_METRIC,
         "Series that skipped 3 or more occurrences in a row because a run has not ended. Labels: namespace, partition.",
     );
-    for partition in led_replicas {
+    for replica in led_replicas {
         let mut counts: BTreeMap<String, u32> =
-            namespaces_with_series(partition).into_iter().map(|name| (name, 0)).collect();
+            namespaces_with_series(replica).into_iter().map(|name| (name, 0)).collect();
         let count = |namespace: &str, _| *counts.entry(namespace.to_owned()).or_default() += 1;
-        if partition.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, count)).is_ok() {
+        if replica.read_local(|rows| series::for_each_series_that_keeps_skipping(rows, count)).is_ok() {
             for (namespace, count) in counts {
-                page.add_sample(
-                    &[("namespace", namespace), ("partition", partition.number().to_string())],
-                    count.into(),
-                );
+                page.add_sample(&[("namespace", namespace), ("partition", replica.number().to_string())], count.into());
             }
         }
     }
@@ -60,10 +56,18 @@ pub fn write_metrics(page: &mut MetricsPage, led_replicas: &[Replica]) {
 /// Returns the warnings about series that keep skipping. An unavailable partition is left out, because it has an alarm
 /// of its own.
 pub async fn repeated_skip_warnings(node: &Node) -> Vec<String> {
-    let available =
-        node.partitions().iter().filter(|partition| partition.has_leader() || partition.complete_replica().is_some());
+    let available = node
+        .partitions()
+        .iter()
+        .filter(|partition| partition.has_confirmed_leader() || partition.usable_replica().is_some());
     let queries: Vec<_> = available
-        .map(|partition| node.query_partition(partition, &SkippingSeriesQuery {}, Call::with_timeout(ANSWER_TIMEOUT)))
+        .map(|partition| {
+            node.query_partition(
+                partition,
+                &RepeatedlySkippingSeriesQuery {},
+                CallContext::with_timeout(ANSWER_TIMEOUT),
+            )
+        })
         .collect();
     let mut warnings = Vec::new();
     let mut count = 0;
@@ -79,7 +83,7 @@ pub async fn repeated_skip_warnings(node: &Node) -> Vec<String> {
 
 /// Asks for the series of a partition that keep skipping.
 #[derive(prost::Message)]
-pub(super) struct SkippingSeriesQuery {}
+pub(super) struct RepeatedlySkippingSeriesQuery {}
 
 #[derive(prost::Message)]
 pub(super) struct SkippingSeries {
@@ -90,7 +94,7 @@ pub(super) struct SkippingSeries {
     count: u64,
 }
 
-impl Query for SkippingSeriesQuery {
+impl Query for RepeatedlySkippingSeriesQuery {
     const NAME: &'static str = "series.skipping";
     type Response = SkippingSeries;
 
@@ -102,7 +106,7 @@ impl Query for SkippingSeriesQuery {
                 skipping.warnings.push(format!(
                     "series {namespace}/{} has skipped {} occurrences in a row, because trigger {} has not ended: \
                      abort it, or give topic {} a maximum run time",
-                    series.id, series.skipped_in_a_row, series.latest_work_id, series.settings.template.topic
+                    series.id, series.skipped_in_a_row, series.latest_work_trigger_id, series.settings.template.topic
                 ));
             }
         };
@@ -112,7 +116,7 @@ impl Query for SkippingSeriesQuery {
 }
 
 /// Returns the namespaces that have had a series in this partition.
-fn namespaces_with_series(partition: &Replica) -> Vec<String> {
-    let topics = partition.published_state().topics();
+fn namespaces_with_series(replica: &Replica) -> Vec<String> {
+    let topics = replica.published_state().topics();
     topics.iter().filter(|topic| topic.name == TIMER_TOPIC).map(|topic| topic.namespace.clone()).collect()
 }

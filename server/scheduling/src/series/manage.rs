@@ -1,8 +1,8 @@
 //! The calls that put, read, pause, resume and delete a series.
 
-use domain::series::{self, Command, Kind, Resume, Rule, Series, SeriesBusiness};
-use node::admission::TriggerIntake;
-use node::call::Call;
+use domain::series::{self, Command, CommandKind, Resume, Rule, Series, SeriesBusiness};
+use node::admission::NamespaceAdmission;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::Replica;
 use proto::series::v1;
@@ -10,7 +10,7 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::StoreError;
 
-use super::calendar::RuleCalendar;
+use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::{SeriesHandler, convert, plan, work};
 
@@ -25,13 +25,13 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let requested = message.series.unwrap_or_default();
         let id = requested.id.clone();
         let mut settings = convert::parse_settings(requested, self.node.time_zones())?;
-        if !settings.rule.calendars().is_empty() {
+        if !settings.rule.calendar_ids().is_empty() {
             // Wait until this replica has applied all committed changes of the calendars.
             leader.replica.read_barrier().await?;
         }
-        let rule_calendar = self.load_rule_calendar(leader.replica, leader.namespace, &settings.rule)?;
-        rule_calendar.check_calendars_exist()?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let rule_with_days_off = self.load_rule_with_days_off(leader.replica, leader.namespace, &settings.rule)?;
+        rule_with_days_off.check_calendars_exist()?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
         crate::convert::rounded_payloads::encrypt_series_payload(
@@ -51,11 +51,11 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let mut put = plan::put_command(
             settings,
             message.expected_version,
-            &rule_calendar,
+            &rule_with_days_off,
             leader.replica.current_time().as_millis(),
         );
         put.traceparent = traceparent;
-        let (series, replayed) = self.change_series(leader, id, Kind::Put(Box::new(put))).await?;
+        let (series, replayed) = self.change_series(leader, id, CommandKind::Put(Box::new(put))).await?;
         Ok(v1::PutSeriesResponse { series, replayed })
     }
 }
@@ -76,7 +76,7 @@ impl AnyNodeHandler<v1::ListSeriesRequest> for SeriesHandler {
         &self,
         namespace: &str,
         message: v1::ListSeriesRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListSeriesResponse, Error> {
         let list = SeriesList { namespace: namespace.to_owned(), now_ms: self.node.current_time().as_millis() };
         // `None`: list all partitions.
@@ -124,7 +124,7 @@ impl LeaderHandler<v1::DeleteSeriesRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::DeleteSeriesRequest,
     ) -> Result<v1::DeleteSeriesResponse, Error> {
-        let (_, replayed) = self.change_series(leader, message.id.clone(), Kind::Delete(())).await?;
+        let (_, replayed) = self.change_series(leader, message.id.clone(), CommandKind::Delete(())).await?;
         // `replayed` means that there was nothing to delete. Abort the work even then, so that a retry finishes an
         // interrupted call.
         let aborted = if message.abort_pending { Some(work::abort_pending(leader, &message.id).await?) } else { None };
@@ -138,7 +138,7 @@ impl LeaderHandler<v1::PauseSeriesRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::PauseSeriesRequest,
     ) -> Result<v1::PauseSeriesResponse, Error> {
-        let (series, replayed) = self.change_series(leader, message.id, Kind::Pause(())).await?;
+        let (series, replayed) = self.change_series(leader, message.id, CommandKind::Pause(())).await?;
         Ok(v1::PauseSeriesResponse { series, replayed })
     }
 }
@@ -149,7 +149,7 @@ impl LeaderHandler<v1::ResumeSeriesRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::ResumeSeriesRequest,
     ) -> Result<v1::ResumeSeriesResponse, Error> {
-        let resume = Kind::Resume(Resume { catch_up: message.catch_up });
+        let resume = CommandKind::Resume(Resume { catch_up: message.catch_up });
         let (series, replayed) = self.change_series(leader, message.id, resume).await?;
         Ok(v1::ResumeSeriesResponse { series, replayed })
     }
@@ -161,7 +161,7 @@ impl SeriesHandler {
         &self,
         leader: LeaderContext<'_>,
         id: String,
-        kind: Kind,
+        kind: CommandKind,
     ) -> Result<(Option<v1::Series>, bool), Error> {
         series::check_id("id", &id).map_err(invalid_field_from_refusal)?;
         let outcome = leader
@@ -172,20 +172,20 @@ impl SeriesHandler {
     }
 
     /// Parses a rule, and reads its calendars from this node's replica of a partition.
-    pub(super) fn load_rule_calendar(
+    pub(super) fn load_rule_with_days_off(
         &self,
         partition: &Replica,
         namespace: &str,
         rule: &Rule,
-    ) -> Result<RuleCalendar, Error> {
-        let snapshot = partition.point_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
-        Ok(RuleCalendar::from_rule(rule, self.node.time_zones())?.with_named_calendars(snapshot))
+    ) -> Result<RuleWithDaysOff, Error> {
+        let snapshot = partition.small_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+        Ok(RuleWithDaysOff::from_rule(rule, self.node.time_zones())?.with_named_calendars(snapshot))
     }
 
     fn to_proto(&self, leader: LeaderContext<'_>, series: Series) -> Result<v1::Series, Error> {
         let snapshot = leader
             .replica
-            .point_read_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
+            .small_read_local(|rows| CalendarSnapshot::read(rows, leader.namespace, &series.settings.rule))?;
         Ok(convert::series_to_proto(
             series,
             snapshot,
@@ -199,6 +199,6 @@ impl SeriesHandler {
 /// Returns a series, with a linearizable read.
 pub(super) async fn read_series(leader: LeaderContext<'_>, id: &str) -> Result<Series, Error> {
     series::check_id("id", id).map_err(invalid_field_from_refusal)?;
-    let stored = leader.replica.point_read_linearizable(|rows| series::get(rows, leader.namespace, id)).await?;
+    let stored = leader.replica.small_read_linearizable(|rows| series::get(rows, leader.namespace, id)).await?;
     stored.ok_or_else(|| not_found(leader.replica.number(), "series"))
 }

@@ -1,8 +1,8 @@
 //! SeriesService and CalendarService, and the parts of series that calculate dates. The state machines are in
 //! [`domain::series`] and [`domain::calendar`].
 //!
-//! A *series* is a recurring schedule, and a *date* is one of its occurrences. [`RuleCalendar`] is a parsed rule, which
-//! calculates the dates. The *named calendars* that callers manage list its days off.
+//! A *series* is a recurring schedule, and a *date* is one of its occurrences. [`RuleWithDaysOff`] is a parsed rule,
+//! which calculates the dates. The *named calendars* that callers manage list its days off.
 //!
 //! [`plan`] builds the leader's commands from a series and its calendar. `work` runs a series manually and aborts its
 //! pending triggers. `times` formats the names of dates, and parses the times that callers give.
@@ -31,20 +31,20 @@ mod work;
 
 use node::Node;
 
-pub use calendar::{ClockChange, Occurrence, RuleCalendar};
+pub use calendar::{ClockChange, Occurrence, RuleWithDaysOff};
 pub(crate) use calendar_sync::run as follow_calendars;
 pub use convert::parse_settings;
 pub use days_off::CalendarSnapshot;
 pub use health::{repeated_skip_warnings, write_metrics};
-pub use timers::recalculate_next_date;
+pub use timers::move_next_date_if_outdated;
 pub(crate) use timers::run_timers;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<health::SkippingSeriesQuery>();
-    node.queries().serve::<named_calendars::AwaitCalendarCopyQuery>();
-    node.queries().serve::<named_calendars::DependentSeriesQuery>();
-    node.queries().serve::<node::peers::series_revision::RevisionQuery>();
+    node.queries().register::<health::RepeatedlySkippingSeriesQuery>();
+    node.queries().register::<named_calendars::AwaitCalendarVersionQuery>();
+    node.queries().register::<named_calendars::SeriesUsingCalendarQuery>();
+    node.queries().register::<node::peers::series_revision::SeriesRevisionQuery>();
     rpc::pagination::register_list::<manage::SeriesList>(node);
 }
 

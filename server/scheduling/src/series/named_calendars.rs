@@ -13,7 +13,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use domain::calendar::{
-    self, CHANGES_WATCH_KEY, Calendar, Calendars, Command, DAYS_MAX, KOREAN_HOLIDAYS_ID, Kind, Put, Update,
+    self, CHANGES_WATCH_KEY, Calendar, CalendarBusiness, Command, CommandKind, DAYS_MAX, KOREAN_HOLIDAYS_ID, Put,
+    Update,
 };
 use domain::series::{self, State};
 use jiff::civil::Date;
@@ -47,8 +48,8 @@ impl LeaderHandler<v1::PutCalendarRequest> for SeriesHandler {
             format!("expected a calendar other than the built-in {KOREAN_HOLIDAYS_ID}: add and remove its days instead")
         });
         let days = parse_days(&mut v, "days", &message.days);
-        let put = v.finish(Put { days, expected_version: message.expected_version })?;
-        let (calendar, replayed) = self.change_calendar(leader, message.id, Kind::Put(put)).await?;
+        let put = v.into_result(Put { days, expected_version: message.expected_version })?;
+        let (calendar, replayed) = self.change_calendar(leader, message.id, CommandKind::Put(put)).await?;
         Ok(v1::PutCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
 }
@@ -71,7 +72,7 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
             v.require(!add.contains_key(&date), &field, || format!("expected {date} in either add or remove"));
             remove.push(date);
         }
-        v.finish(())?;
+        v.into_result(())?;
         let is_holiday = |date: &&String| date.parse().ok().and_then(holidays::korean_holiday_name).is_some();
         // The command lists which of its dates are built-in holidays, because replicas of other releases may differ.
         let built_in = add
@@ -81,7 +82,7 @@ impl LeaderHandler<v1::UpdateCalendarRequest> for SeriesHandler {
             .filter(is_holiday)
             .cloned()
             .collect();
-        let update = Kind::Update(Update { add, remove, built_in });
+        let update = CommandKind::Update(Update { add, remove, built_in });
         let (calendar, replayed) = self.change_calendar(leader, message.id, update).await?;
         Ok(v1::UpdateCalendarResponse { calendar: Some(calendar_summary(calendar)), replayed })
     }
@@ -99,7 +100,7 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
         v.require(year.is_some() || message.year == 0, "year", || {
             format!("expected {} to {}, got {}", ALLOWED_YEARS.start(), ALLOWED_YEARS.end(), message.year)
         });
-        v.finish(())?;
+        v.into_result(())?;
         let stored = leader
             .replica
             .read_linearizable(|rows| calendar::get_or_empty(rows, leader.namespace, &message.id))
@@ -109,7 +110,7 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
             return Err(not_found(0, "calendar"));
         }
         let this_year =
-            times::seconds_to_local((leader.replica.current_time().as_millis() / 1_000).cast_signed()).year();
+            times::seconds_to_utc_datetime((leader.replica.current_time().as_millis() / 1_000).cast_signed()).year();
         let days = listed_days(&stored, year, this_year);
         Ok(v1::GetCalendarResponse { calendar: Some(v1::Calendar { days, ..calendar_summary(stored) }) })
     }
@@ -149,8 +150,8 @@ impl LeaderHandler<v1::DeleteCalendarRequest> for SeriesHandler {
                 ));
             }
         }
-        let (_, replayed) = self.change_calendar(leader, message.id, Kind::Delete(())).await?;
-        Ok(v1::DeleteCalendarResponse { deleted: !replayed })
+        let (_, was_unchanged) = self.change_calendar(leader, message.id, CommandKind::Delete(())).await?;
+        Ok(v1::DeleteCalendarResponse { deleted: !was_unchanged })
     }
 }
 
@@ -161,15 +162,15 @@ impl SeriesHandler {
         &self,
         leader: LeaderContext<'_>,
         id: String,
-        kind: Kind,
+        kind: CommandKind,
     ) -> Result<(Calendar, bool), Error> {
-        Violations::collect(|v| days_off::check_calendar_id(v, "id", &id))?;
+        Violations::run_checks(|v| days_off::check_calendar_id(v, "id", &id))?;
         let outcome = leader
             .replica
-            .commit_business_command::<Calendars>(leader.namespace, Command { id, kind: Some(kind) })
+            .commit_business_command::<CalendarBusiness>(leader.namespace, Command { id, kind: Some(kind) })
             .await?;
         let changed = outcome.answer;
-        let await_copy = AwaitCalendarCopyQuery {
+        let await_copy = AwaitCalendarVersionQuery {
             namespace: leader.namespace.to_owned(),
             id: changed.id.clone(),
             version: changed.version,
@@ -183,7 +184,7 @@ impl SeriesHandler {
     /// Returns the ids of the first series that use a calendar and have not ended.
     async fn dependent_series(&self, leader: LeaderContext<'_>, id: &str) -> Result<Vec<String>, Error> {
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
-        let query = DependentSeriesQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
+        let query = SeriesUsingCalendarQuery { namespace: leader.namespace.to_owned(), id: id.to_owned() };
         let node = self.node.clone();
         let call = leader.call;
         let parts = call.spawn_with_deadline(async move { node.query_all_partitions(&query, call).await }).await?;
@@ -193,7 +194,7 @@ impl SeriesHandler {
 
 /// Waits until a partition has this version of a calendar.
 #[derive(prost::Message)]
-pub(super) struct AwaitCalendarCopyQuery {
+pub(super) struct AwaitCalendarVersionQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -202,13 +203,14 @@ pub(super) struct AwaitCalendarCopyQuery {
     version: u64,
 }
 
-impl Query for AwaitCalendarCopyQuery {
+impl Query for AwaitCalendarVersionQuery {
     const NAME: &'static str = "calendars.copied";
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
-        let mut copies = replica.published_state().record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
-        while replica.point_read_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version
+        let mut copies =
+            replica.published_state().business_record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
+        while replica.small_read_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version
             < self.version
         {
             let _ = tokio::time::timeout(POLL_INTERVAL, copies.changed()).await;
@@ -219,7 +221,7 @@ impl Query for AwaitCalendarCopyQuery {
 
 /// Asks for the first series that use a calendar and have not ended.
 #[derive(prost::Message)]
-pub(super) struct DependentSeriesQuery {
+pub(super) struct SeriesUsingCalendarQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -232,7 +234,7 @@ pub(super) struct DependentSeries {
     series: Vec<String>,
 }
 
-impl Query for DependentSeriesQuery {
+impl Query for SeriesUsingCalendarQuery {
     const NAME: &'static str = "calendars.users";
     type Response = DependentSeries;
 
@@ -243,9 +245,9 @@ impl Query for DependentSeriesQuery {
             let page = replica.read_local(|rows| series::list(rows, &self.namespace, &after, SERIES_PAGE_ROWS))?;
             let Some(last) = page.last() else { break };
             after.clone_from(&last.id);
-            let matching = page
-                .into_iter()
-                .filter(|series| series.state() != State::Ended && series.settings.rule.calendars().contains(&self.id));
+            let matching = page.into_iter().filter(|series| {
+                series.state() != State::Ended && series.settings.rule.calendar_ids().contains(&self.id)
+            });
             dependents.extend(matching.map(|series| series.id));
         }
         dependents.truncate(LISTED_DEPENDENT_SERIES_MAX);
@@ -265,7 +267,7 @@ fn check_day_count<'a, T>(v: &mut Violations, field: &str, requested: &'a [T]) -
 fn parse_days(v: &mut Violations, field: &str, requested: &[v1::CalendarDay]) -> BTreeMap<String, String> {
     let mut days = BTreeMap::new();
     for (index, day) in check_day_count(v, field, requested).iter().enumerate() {
-        let name = v.check_name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
+        let name = v.check_and_normalize_name(&format!("{field}[{index}].name"), &day.name, 0..=NAME_CHARS_MAX);
         let field = format!("{field}[{index}].date");
         let Some(date) = parse_date(v, &field, &day.date) else { continue };
         v.require(!days.contains_key(&date), &field, || format!("expected each date once, got {date} again"));

@@ -4,11 +4,12 @@
 //! series grows with every change that invalidates calculated dates, so that an outdated command can be recognized.
 
 use domain::series::{
-    Advance, Date, Missed, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings, State,
+    Advance, Date, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings,
+    State,
 };
 use scheduler::machine::SCHEDULING_HORIZON;
 
-use super::calendar::{Occurrence, RuleCalendar};
+use super::calendar::{Occurrence, RuleWithDaysOff};
 
 /// A date counts as missed if it is handled more than this long after its due time.
 const MISSED_AFTER_MS: u64 = 60_000;
@@ -19,19 +20,19 @@ const CATCH_UP_RUNS_MAX: u32 = 1_000;
 const SKIPPED_DATES_MAX: usize = 1_000;
 
 /// Returns the latest timestamp that is searched for dates.
-pub(super) fn search_horizon(now: u64) -> u64 {
+pub(super) fn latest_searched_time(now: u64) -> u64 {
     now.saturating_add(SCHEDULING_HORIZON.as_millis())
 }
 
 /// Returns the command that gives a series these settings. `calendar` must be that of their rule.
-pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleCalendar, now: u64) -> Put {
+pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWithDaysOff, now: u64) -> Put {
     // `true`: the series starts now, so a day off cannot move a date to an earlier time than that.
-    let next = calendar.walk_dates(now, search_horizon(now), true).next().map(|occurrence| occurrence.date);
+    let next = calendar.walk_dates(now, latest_searched_time(now), true).next().map(|occurrence| occurrence.date);
     Put {
         settings,
         expected_version,
         effective_since: now,
-        next,
+        first_date: next,
         traceparent: String::new(),
         calendar_change_count: calendar.calendar_change_count(),
     }
@@ -39,15 +40,15 @@ pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleCal
 
 /// Returns the command that completes the timer of a series. It has the due dates that are skipped, at most one date to
 /// run, and the next date.
-pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Advance {
+pub fn advance_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) -> Advance {
     let mut advance = Advance {
         timer_id: series.timer_id.clone(),
-        revision: series.revision,
+        revision: series.dates_revision,
         calendar_change_count: calendar.calendar_change_count(),
         ..Advance::default()
     };
     let policy = match series.settings.missed() {
-        Missed::All if series.catch_up_runs_in_a_row >= CATCH_UP_RUNS_MAX => Missed::Latest,
+        MissedDatePolicy::All if series.catch_up_runs_in_a_row >= CATCH_UP_RUNS_MAX => MissedDatePolicy::Latest,
         policy => policy,
     };
     let mut dates = all_unhandled_dates(series, calendar, now);
@@ -60,7 +61,8 @@ pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Ad
         let has_newer_due_date =
             || dates.clone().take_while(|later| later.at <= now).any(|later| will_run(series, calendar, &later));
         // The policy names the missed dates that still run: none, only the latest, or all.
-        let is_dropped = is_missed && (policy == Missed::Never || (policy == Missed::Latest && has_newer_due_date()));
+        let is_dropped = is_missed
+            && (policy == MissedDatePolicy::Never || (policy == MissedDatePolicy::Latest && has_newer_due_date()));
         match skip_reason(exclusions(series), calendar, &date).or(is_dropped.then_some(NotRunReason::Missed)) {
             Some(reason) => {
                 *advance.not_run_counts.counter_mut(reason) += 1;
@@ -68,7 +70,7 @@ pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Ad
             }
             None => {
                 advance.date_to_run = Some(date);
-                advance.is_catch_up = is_missed && policy == Missed::All;
+                advance.is_catch_up = is_missed && policy == MissedDatePolicy::All;
             }
         }
         advance.next = dates.next();
@@ -78,16 +80,16 @@ pub fn advance_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Ad
 }
 
 /// Returns the command that moves the timer of a series, if this calendar's next date differs from the stored one.
-pub fn move_next_date_command(series: &Series, calendar: &RuleCalendar, now: u64) -> Option<MoveNextDate> {
+pub fn move_next_date_command(series: &Series, calendar: &RuleWithDaysOff, now: u64) -> Option<MoveNextDate> {
     // Without a next date, or with one left from the previous rule, the timer will soon recalculate the dates anyway.
     let stored = series
         .next_date
         .as_ref()
-        .filter(|_| series.state() == State::Active && series.date_from_previous_rule.is_none())?;
+        .filter(|_| series.state() == State::Active && series.due_date_of_previous_rule.is_none())?;
     let next = all_unhandled_dates(series, calendar, now).next().filter(|next| next != stored)?;
     Some(MoveNextDate {
         timer_id: series.timer_id.clone(),
-        revision: series.revision,
+        revision: series.dates_revision,
         next,
         calendar_change_count: calendar.calendar_change_count(),
     })
@@ -96,28 +98,28 @@ pub fn move_next_date_command(series: &Series, calendar: &RuleCalendar, now: u64
 /// Returns the dates that a series has not handled yet, in order.
 pub(super) fn all_unhandled_dates(
     series: &Series,
-    calendar: &RuleCalendar,
+    calendar: &RuleWithDaysOff,
     now: u64,
 ) -> impl Iterator<Item = Date> + Clone {
     series
-        .date_from_previous_rule
+        .due_date_of_previous_rule
         .clone()
         .into_iter()
         .chain(unhandled_rule_dates(series, calendar, series.handled_until, now).map(|occurrence| occurrence.date))
 }
 
 /// Returns the next `count` occurrences that will run.
-pub(super) fn next_runs(series: &Series, calendar: &RuleCalendar, now: u64, count: usize) -> Vec<Occurrence> {
-    let previous_rule_date = series.date_from_previous_rule.clone().filter(|date| will_run(series, calendar, date));
+pub(super) fn next_runs(series: &Series, calendar: &RuleWithDaysOff, now: u64, count: usize) -> Vec<Occurrence> {
+    let previous_rule_date = series.due_date_of_previous_rule.clone().filter(|date| will_run(series, calendar, date));
     let mut occurrences: Vec<_> =
         previous_rule_date.into_iter().map(|date| Occurrence { date, clock_change: None }).collect();
     let mut dates = unhandled_rule_dates(series, calendar, series.handled_until, now);
     while occurrences.len() < count
         && let Some(next) = dates.next()
     {
-        if series.excluded.iter().any(|day| calendar.belongs_to_day(&next.date, &day.name)) {
+        if series.excluded_dates.iter().any(|day| calendar.belongs_to_day(&next.date, &day.name)) {
             // A day can have 86,400 dates, so continue after it.
-            let (_, last) = calendar.day_bounds(calendar.day_of(next.date.at));
+            let (_, last) = calendar.first_and_last_ms(calendar.day_of(next.date.at));
             dates = unhandled_rule_dates(series, calendar, last.max(next.date.at), now);
         } else if will_run(series, calendar, &next.date) {
             occurrences.push(next);
@@ -128,7 +130,7 @@ pub(super) fn next_runs(series: &Series, calendar: &RuleCalendar, now: u64, coun
 
 fn unhandled_rule_dates(
     series: &Series,
-    calendar: &RuleCalendar,
+    calendar: &RuleWithDaysOff,
     after: u64,
     now: u64,
 ) -> impl Iterator<Item = Occurrence> + Clone {
@@ -138,24 +140,24 @@ fn unhandled_rule_dates(
     let was_handled_before_move = move |date: &Date| {
         date.name < series.last_handled_date_name
             && (calendar.day_of(date.at) != calendar.day_of(series.handled_until)
-                || calendar.clock_change_ms(date.at) == 0)
+                || calendar.nearby_clock_change_size_ms(date.at) == 0)
     };
     // `true`: the series can run nothing up to `after`, so a day off cannot move a date there.
-    let dates = calendar.walk_dates(after, search_horizon(now), true);
+    let dates = calendar.walk_dates(after, latest_searched_time(now), true);
     dates.filter(move |occurrence| {
         occurrence.date.name != series.last_handled_date_name && !was_handled_before_move(&occurrence.date)
     })
 }
 
 /// Returns whether a date is not excluded, not on a day off, and not rejected because of a clock change.
-pub(super) fn will_run(series: &Series, calendar: &RuleCalendar, date: &Date) -> bool {
+pub(super) fn will_run(series: &Series, calendar: &RuleWithDaysOff, date: &Date) -> bool {
     skip_reason(exclusions(series), calendar, date).is_none()
 }
 
 /// Returns why a date does not run. `excluded` has the names of the excluded dates and days.
 pub(super) fn skip_reason<'a>(
     mut excluded: impl Iterator<Item = &'a String>,
-    calendar: &RuleCalendar,
+    calendar: &RuleWithDaysOff,
     date: &Date,
 ) -> Option<NotRunReason> {
     if excluded.any(|name| *name == date.name || calendar.belongs_to_day(date, name)) {
@@ -167,5 +169,5 @@ pub(super) fn skip_reason<'a>(
 }
 
 fn exclusions(series: &Series) -> impl Iterator<Item = &String> {
-    series.excluded.iter().map(|date| &date.name)
+    series.excluded_dates.iter().map(|date| &date.name)
 }

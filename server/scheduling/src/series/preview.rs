@@ -1,6 +1,6 @@
 //! PreviewSeries: returns the next dates of a rule or of a stored series. It changes nothing.
 
-use node::call::Call;
+use node::call::CallContext;
 use node::deadline;
 use node::error::Error;
 use proto::series::v1;
@@ -16,7 +16,7 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         &self,
         namespace: &str,
         message: v1::PreviewSeriesRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PreviewSeriesResponse, Error> {
         let count = match message.count {
             0 => COUNT_DEFAULT,
@@ -29,19 +29,22 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
             None if is_stored => {
                 // Read from the leader, so that a preview right after a change includes that change.
                 let request = v1::GetSeriesRequest { namespace: namespace.to_owned(), id: message.id };
-                self.call_leader(request, Call::with_timeout(call.time_left())).await?.series.unwrap_or_default()
+                self.handle_or_forward_to_leader(request, CallContext::with_timeout(call.time_left()))
+                    .await?
+                    .series
+                    .unwrap_or_default()
             }
             _ => {
                 return Err(Error::invalid("series", "expected either a rule here or the id of a stored series in id"));
             }
         };
         let zones = self.node.time_zones();
-        let rule = convert::check_rule(&series, zones)?;
-        if !rule.calendars().is_empty() {
+        let rule = convert::validated_rule_from_proto(&series, zones)?;
+        if !rule.calendar_ids().is_empty() {
             node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         }
         // `calendar` is the parsed rule with its time zone and its days off, which may come from stored calendars.
-        let calendar = self.load_rule_calendar(&self.node.settings_replica()?, namespace, &rule)?;
+        let calendar = self.load_rule_with_days_off(&self.node.settings_replica()?, namespace, &rule)?;
         if !is_stored {
             calendar.check_calendars_exist()?;
         }
@@ -54,10 +57,10 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         // the past.
         let is_series_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::run_blocking(|| {
-            let dates = calendar.walk_dates(after, plan::search_horizon(after), is_series_start).take(count);
+            let dates = calendar.walk_dates(after, plan::latest_searched_time(after), is_series_start).take(count);
             let explained = dates.take_while(|_| !deadline::is_caller_gone()).map(|occurrence| {
                 let reason = plan::skip_reason(stored_status.excluded.iter(), &calendar, &occurrence.date);
-                status::annotated_occurrence(&calendar, occurrence, reason)
+                status::occurrence_proto_with_note(&calendar, occurrence, reason)
             });
             explained.collect()
         });

@@ -3,8 +3,8 @@
 use domain::series::{self, Date, NotRunReason, Series, State};
 use proto::series::v1;
 
-use super::calendar::{Occurrence, RuleCalendar};
-use super::days_off::TOO_EARLY_NOTE_SUFFIX;
+use super::calendar::{Occurrence, RuleWithDaysOff};
+use super::days_off::MOVED_INTO_PAST_NOTE_SUFFIX;
 use super::plan;
 use crate::convert::timestamp_field_from_ms;
 
@@ -12,7 +12,7 @@ use crate::convert::timestamp_field_from_ms;
 const UPCOMING_COUNT: usize = 3;
 
 /// Returns the status of a series. `calendar` is `None` if this node cannot calculate its dates.
-pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, now: u64) -> v1::SeriesStatus {
+pub(super) fn series_status(series: &Series, calendar: Option<&RuleWithDaysOff>, now: u64) -> v1::SeriesStatus {
     let state = match series.state() {
         State::Active => v1::SeriesState::Active,
         State::Paused => v1::SeriesState::Paused,
@@ -20,22 +20,22 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, no
     };
     // A date is `missed` if it was found too late, an `overlap` if earlier work had not ended, and `refused` if its
     // work could not be scheduled.
-    let series::Counts { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
-    let future_exclusions = series.excluded.iter().filter(|date| date.at > series.handled_until);
+    let series::DateCountsByResult { ran, missed, overlap, excluded, clock_change, refused, day_off } = series.counts;
+    let future_exclusions = series.excluded_dates.iter().filter(|date| date.at > series.handled_until);
     let mut status = v1::SeriesStatus {
         version: series.version,
         state: state.into(),
-        waiting: series.buffered_date.clone().map(|date| date_to_proto(date, None)),
-        last_trigger_id: series.latest_work_id.clone(),
+        waiting: series.date_awaiting_previous_work.clone().map(|date| date_to_proto(date, None)),
+        last_trigger_id: series.latest_work_trigger_id.clone(),
         counts: Some(v1::SeriesCounts { ran, missed, overlap, excluded, clock_change, refused, day_off }),
         not_run: series
-            .not_run
+            .recent_not_run_dates
             .iter()
             .map(|skipped| date_to_proto(skipped.date.clone(), Some(skipped.why())))
             .collect(),
         excluded: future_exclusions.map(|date| date.name.clone()).collect(),
         skipped_in_a_row: series.skipped_in_a_row,
-        description: calendar.map(RuleCalendar::describe).unwrap_or_default(),
+        description: calendar.map(RuleWithDaysOff::describe).unwrap_or_default(),
         warnings: calendar.map(|calendar| calendar.warnings(now)).unwrap_or_default(),
         ..v1::SeriesStatus::default()
     };
@@ -45,9 +45,9 @@ pub(super) fn series_status(series: &Series, calendar: Option<&RuleCalendar>, no
     status
 }
 
-fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&RuleCalendar>, now: u64) {
+fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option<&RuleWithDaysOff>, now: u64) {
     // After a change of the rule, a date of the previous rule may still come first.
-    let stored = series.date_from_previous_rule.as_ref().or(series.next_date.as_ref());
+    let stored = series.due_date_of_previous_rule.as_ref().or(series.next_date.as_ref());
     let Some(calendar) = calendar else {
         let runs = |date: &&Date| {
             !date.is_rejected_for_clock_change && !date.is_day_off && !status.excluded.contains(&date.name)
@@ -61,12 +61,13 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
         stored.filter(|date| series.settings.rule.days_off.is_none() && plan::will_run(series, calendar, date));
     status.next =
         stored.or(upcoming.first().map(|occurrence| &occurrence.date)).map(|date| date_to_proto(date.clone(), None));
-    status.upcoming = upcoming.into_iter().map(|occurrence| annotated_occurrence(calendar, occurrence, None)).collect();
+    status.upcoming =
+        upcoming.into_iter().map(|occurrence| occurrence_proto_with_note(calendar, occurrence, None)).collect();
     if series.settings.rule.days_off.is_none() {
         return;
     }
     let first = plan::all_unhandled_dates(series, calendar, now).next();
-    if let Some(date) = first.as_ref().filter(|date| date.day_off_note.ends_with(TOO_EARLY_NOTE_SUFFIX)) {
+    if let Some(date) = first.as_ref().filter(|date| date.day_off_note.ends_with(MOVED_INTO_PAST_NOTE_SUFFIX)) {
         status.warnings.push(format!("{} does not run: {}", date.name, date.day_off_note));
     }
     if first.is_some() && status.upcoming.is_empty() {
@@ -75,8 +76,8 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
 }
 
 /// Converts an occurrence to its message, with the effects of days off and of clock changes in its note.
-pub(super) fn annotated_occurrence(
-    calendar: &RuleCalendar,
+pub(super) fn occurrence_proto_with_note(
+    calendar: &RuleWithDaysOff,
     occurrence: Occurrence,
     reason: Option<NotRunReason>,
 ) -> v1::Occurrence {

@@ -1,13 +1,13 @@
 //! The leader's task for series: it completes each timer with the dates that it calculates.
 //!
-//! A [`RuleCalendar`] is the parsed rule of a series, with its time zone and days off. The rule may name stored
+//! A [`RuleWithDaysOff`] is the parsed rule of a series, with its time zone and days off. The rule may name stored
 //! *calendars* of days off, which a [`CalendarSnapshot`] reads.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use domain::series::{self, Advance, Command, Kind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
-use domain::{BusinessCommand, Kind as DomainKind};
+use domain::series::{self, Advance, Command, CommandKind, Rule, Series, SeriesBusiness, State, TIMER_TOPIC};
+use domain::{BusinessCommand, CommandKind as DomainKind};
 use node::error::Error;
 use node::partition::{Partition, Replica, commands};
 use node::{Node, validate};
@@ -15,11 +15,11 @@ use parking_lot::Mutex;
 use prost::Message;
 use scheduler::dispatcher::WorkResult;
 
-use super::calendar::RuleCalendar;
+use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::plan;
 
-/// The limit on the sum of [`RuleCalendar::size_bytes`] in the cache of one partition.
+/// The limit on the sum of [`RuleWithDaysOff::size_bytes`] in the cache of one partition.
 const CACHE_BYTES_MAX: usize = 8 << 20;
 
 /// Completes the timers of a partition whenever this node leads it, until dropped.
@@ -45,28 +45,28 @@ pub(crate) async fn run_timers(node: Node, partition: Partition) {
 /// one date to run, and the next date.
 fn complete_timer(
     node: &Node,
-    partition: &Replica,
+    replica: &Replica,
     cache: &mut CalendarCache,
     namespace: &str,
     timer_id: String,
 ) -> WorkResult {
-    let id = series::series_of_timer(&timer_id).unwrap_or_default().to_owned();
-    let stored = match partition.point_read_local(|rows| series::get(rows, namespace, &id)) {
+    let id = series::series_id_of_timer(&timer_id).unwrap_or_default().to_owned();
+    let stored = match replica.small_read_local(|rows| series::get(rows, namespace, &id)) {
         Ok(stored) => stored.filter(|series| series.timer_id == timer_id && series.state() == State::Active),
         Err(error) => return WorkResult::retry(validate::truncate_error(error.to_string())),
     };
     let advance = match stored {
         // There is nothing to calculate. Apply decides whether the timer was replaced or the series must be removed.
         None => Advance { timer_id, ..Advance::default() },
-        Some(series) => match cache.get_or_load(node, partition, namespace, &series.settings.rule) {
-            Ok(calendar) => plan::advance_command(&series, calendar, partition.current_time().as_millis()),
+        Some(series) => match cache.get_or_load(node, replica, namespace, &series.settings.rule) {
+            Ok(calendar) => plan::advance_command(&series, calendar, replica.current_time().as_millis()),
             Err(error) => {
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
                 return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
             }
         },
     };
-    let command = Command { series: id, kind: Some(Kind::Advance(Box::new(advance))) };
+    let command = Command { series: id, kind: Some(CommandKind::Advance(Box::new(advance))) };
     WorkResult::success(commands::encode_business_command(DomainKind::Business(
         BusinessCommand::wrap::<SeriesBusiness>(&command),
     )))
@@ -76,7 +76,7 @@ fn complete_timer(
 #[derive(Default)]
 struct CalendarCache {
     /// By namespace, encoded rule, and number of calendar changes.
-    calendars: BTreeMap<(String, Vec<u8>, u64), RuleCalendar>,
+    calendars: BTreeMap<(String, Vec<u8>, u64), RuleWithDaysOff>,
     size_bytes: usize,
 }
 
@@ -84,18 +84,18 @@ impl CalendarCache {
     fn get_or_load(
         &mut self,
         node: &Node,
-        partition: &Replica,
+        replica: &Replica,
         namespace: &str,
         rule: &Rule,
-    ) -> Result<&RuleCalendar, Error> {
-        let changes = match rule.calendars() {
+    ) -> Result<&RuleWithDaysOff, Error> {
+        let changes = match rule.calendar_ids() {
             [] => 0,
-            _ => partition.point_read_local(|rows| CalendarSnapshot::read_change_count(rows, namespace, rule))?,
+            _ => replica.small_read_local(|rows| CalendarSnapshot::read_change_count(rows, namespace, rule))?,
         };
         let mut key = (namespace.to_owned(), rule.encode_to_vec(), changes);
         if !self.calendars.contains_key(&key) {
-            let snapshot = partition.point_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
-            let calendar = RuleCalendar::from_rule(rule, node.time_zones())?.with_named_calendars(snapshot);
+            let snapshot = replica.small_read_local(|rows| CalendarSnapshot::read(rows, namespace, rule))?;
+            let calendar = RuleWithDaysOff::from_rule(rule, node.time_zones())?.with_named_calendars(snapshot);
             if self.size_bytes > CACHE_BYTES_MAX {
                 *self = CalendarCache::default();
             }
@@ -112,23 +112,28 @@ impl CalendarCache {
 /// once. A series that was deleted or paused meanwhile is left alone.
 ///
 /// Fails if this node does not lead the partition, or if its zone data lacks the zone.
-pub async fn recalculate_next_date(node: &Node, partition: &Replica, namespace: &str, id: &str) -> Result<bool, Error> {
-    partition.wait_until_leader_ready().await?;
+pub async fn move_next_date_if_outdated(
+    node: &Node,
+    replica: &Replica,
+    namespace: &str,
+    id: &str,
+) -> Result<bool, Error> {
+    replica.wait_until_leader_ready().await?;
     // Apply ignores a move if the series or a calendar changed after it was read. Calculate it again then.
     loop {
-        let stored: Option<(CalendarSnapshot, Series)> = partition.point_read_local(|rows| {
+        let stored: Option<(CalendarSnapshot, Series)> = replica.small_read_local(|rows| {
             let Some(series) = series::get(rows, namespace, id)? else { return Ok(None) };
             Ok(Some((CalendarSnapshot::read(rows, namespace, &series.settings.rule)?, series)))
         })?;
         let Some((snapshot, series)) = stored else { return Ok(false) };
         let calendar =
-            RuleCalendar::from_rule(&series.settings.rule, node.time_zones())?.with_named_calendars(snapshot);
-        let Some(moved) = plan::move_next_date_command(&series, &calendar, partition.current_time().as_millis()) else {
+            RuleWithDaysOff::from_rule(&series.settings.rule, node.time_zones())?.with_named_calendars(snapshot);
+        let Some(moved) = plan::move_next_date_command(&series, &calendar, replica.current_time().as_millis()) else {
             return Ok(false);
         };
-        let command = Command { series: series.id, kind: Some(Kind::MoveNextDate(moved)) };
+        let command = Command { series: series.id, kind: Some(CommandKind::MoveNextDate(moved)) };
         // `replayed` means that apply has ignored the move.
-        if !partition.commit_business_command::<SeriesBusiness>(namespace, command).await?.replayed {
+        if !replica.commit_business_command::<SeriesBusiness>(namespace, command).await?.replayed {
             return Ok(true);
         }
     }

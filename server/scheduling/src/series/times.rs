@@ -66,13 +66,13 @@ fn invalid_time(field: &str, expected: &str, text: &str) -> Error {
 }
 
 /// Returns the name of a local time. Seconds are omitted if they are 0.
-pub(super) fn local_name(local: DateTime, is_second_pass: bool) -> String {
+pub(super) fn format_local_time(local: DateTime, is_second_pass: bool) -> String {
     let text = local.to_string();
     [text.strip_suffix(":00").unwrap_or(&text), if is_second_pass { SECOND_PASS_SUFFIX } else { "" }].concat()
 }
 
 /// Returns the name of a timestamp, in UTC.
-pub(super) fn utc_name(at_s: i64) -> String {
+pub(super) fn format_utc_time(at_s: i64) -> String {
     timestamp_from_seconds(at_s).to_string()
 }
 
@@ -82,11 +82,11 @@ pub(super) fn timestamp_from_seconds(at_s: i64) -> Timestamp {
 }
 
 /// Returns the Unix time of a local time, as if it were in UTC.
-pub(super) fn local_to_seconds(local: DateTime) -> i64 {
+pub(super) fn datetime_to_seconds_as_utc(local: DateTime) -> i64 {
     local.duration_since(DateTime::constant(1970, 1, 1, 0, 0, 0, 0)).as_secs()
 }
 
-/// Reverses [`local_to_seconds`].
-pub(super) fn seconds_to_local(seconds: i64) -> DateTime {
+/// Reverses [`datetime_to_seconds_as_utc`].
+pub(super) fn seconds_to_utc_datetime(seconds: i64) -> DateTime {
     Offset::UTC.to_datetime(timestamp_from_seconds(seconds))
 }

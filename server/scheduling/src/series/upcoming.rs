@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use domain::series::{self, Series, Settings, State, Template};
+use domain::series::{self, Series, Settings, State, WorkTemplate};
 use node::time::zones::TimeZones;
 use prost::Message;
 use scheduler::store::{Read, StoreError};
 
-use super::calendar::RuleCalendar;
+use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::plan;
 
@@ -27,20 +27,21 @@ pub(crate) struct SeriesGroup {
 /// Returns the series of a partition that have a date up to `until`, each with its namespace.
 pub(crate) fn read_series_groups(
     rows: &dyn Read,
-    is_wanted: impl Fn(&str) -> bool,
+    is_wanted_namespace: impl Fn(&str) -> bool,
     (now, until): (u64, u64),
 ) -> Result<Vec<(String, SeriesGroup)>, StoreError> {
     let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
         let next = series.next_date.as_ref().map_or(0, |next| next.at);
         // A buffered date waits for the previous date's work to end. `next` is 0 if no next date is stored.
-        let is_overdue =
-            series.buffered_date.is_some() || series.date_from_previous_rule.is_some() || (1..=now).contains(&next);
-        if is_wanted(namespace) && series.state() == State::Active && (is_overdue || next <= until) {
-            let Settings { rule, overlap, template: Template { topic, priority, .. }, .. } = series.settings;
-            let template = Template { topic, priority, ..Template::default() };
+        let is_overdue = series.date_awaiting_previous_work.is_some()
+            || series.due_date_of_previous_rule.is_some()
+            || (1..=now).contains(&next);
+        if is_wanted_namespace(namespace) && series.state() == State::Active && (is_overdue || next <= until) {
+            let Settings { rule, overlap, template: WorkTemplate { topic, priority, .. }, .. } = series.settings;
+            let template = WorkTemplate { topic, priority, ..WorkTemplate::default() };
             let settings = Settings { rule, overlap, template, ..Settings::default() };
-            let series = Series { settings, excluded: series.excluded, ..Series::default() };
+            let series = Series { settings, excluded_dates: series.excluded_dates, ..Series::default() };
             let key = (namespace.to_owned(), series.encode_to_vec());
             let group = groups.entry(key).or_insert(SeriesGroup { series, series_count: 0, overdue_count: 0 });
             group.series_count += 1;
@@ -53,33 +54,33 @@ pub(crate) fn read_series_groups(
 
 /// Returns the timestamps of the dates that run after `now` and up to `until`. `rows` must have the calendars of the
 /// namespace. Returns `None` if this node cannot calculate them.
-pub(crate) fn run_timestamps(
+pub(crate) fn occurrence_timestamps(
     rows: &dyn Read,
     zones: &TimeZones,
     (namespace, series): (&str, &Series),
     (now, until): (u64, u64),
 ) -> Option<Vec<u64>> {
     let rule = &series.settings.rule;
-    let calendar = RuleCalendar::from_rule(rule, zones)
+    let calendar = RuleWithDaysOff::from_rule(rule, zones)
         .ok()?
         .with_named_calendars(CalendarSnapshot::read(rows, namespace, rule).ok()?);
     let mut timestamps = Vec::new();
     let mut after = now;
-    while let Some(first) = calendar.dates(after, until).next().map(|first| first.date) {
-        let last = calendar.day_bounds(calendar.day_of(first.at)).1.clamp(first.at, until);
+    while let Some(first) = calendar.occurrences_after(after, until).next().map(|first| first.date) {
+        let last = calendar.first_and_last_ms(calendar.day_of(first.at)).1.clamp(first.at, until);
         match calendar.regular_day_timestamps(first.at, last) {
             // The whole day is off or excluded. The `name` of an exclusion is its local time, or only a day.
             Some(_)
-                if first.is_day_off || series.excluded.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {
-            }
+                if first.is_day_off
+                    || series.excluded_dates.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {}
             Some(mut day) => {
-                series.excluded.iter().for_each(|date| day.retain(|at| *at != date.at));
+                series.excluded_dates.iter().for_each(|date| day.retain(|at| *at != date.at));
                 timestamps.append(&mut day);
             }
             // A clock change or a moved day makes this day irregular, so check each date.
             None => {
                 let day = calendar
-                    .dates(after, last)
+                    .occurrences_after(after, last)
                     .filter(|occurrence| plan::will_run(series, &calendar, &occurrence.date));
                 timestamps.extend(day.map(|occurrence| occurrence.date.at));
             }
@@ -119,15 +120,15 @@ mod tests {
                 let mut series = Series { handled_until: now, ..Series::default() };
                 let until = now + 86_400_000;
                 series.settings.rule = Rule { days_off: days_off.clone(), ..rule.clone() };
-                let calendar = RuleCalendar::from_rule(&series.settings.rule, &zones).unwrap();
-                let second = calendar.dates(now, until).nth(1).map(|found| found.date);
-                series.excluded =
+                let calendar = RuleWithDaysOff::from_rule(&series.settings.rule, &zones).unwrap();
+                let second = calendar.occurrences_after(now, until).nth(1).map(|found| found.date);
+                series.excluded_dates =
                     second.into_iter().chain([Date { name: "2036-03-28".into(), ..Date::default() }]).collect();
                 let running = plan::next_runs(&series, &calendar, now, 80).into_iter().map(|found| found.date.at);
                 let expected: Vec<u64> = running.filter(|at| *at <= until).collect();
                 compared += expected.len();
                 assert_eq!(
-                    run_timestamps(&rows, &zones, ("shop", &series), (now, until)),
+                    occurrence_timestamps(&rows, &zones, ("shop", &series), (now, until)),
                     Some(expected),
                     "{series:?}"
                 );

@@ -1,7 +1,7 @@
 //! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences.
 
-use domain::series::{self, Command, Kind, RunNow, RunResult, SeriesBusiness};
-use node::admission::TriggerIntake;
+use domain::series::{self, Command, CommandKind, RunNow, RunResult, SeriesBusiness};
+use node::admission::NamespaceAdmission;
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::series::v1;
@@ -23,21 +23,21 @@ impl LeaderHandler<v1::RunSeriesNowRequest> for SeriesHandler {
         message: v1::RunSeriesNowRequest,
     ) -> Result<v1::RunSeriesNowResponse, Error> {
         series::check_id("id", &message.id).map_err(invalid_field_from_refusal)?;
-        let request_id = Violations::collect(|v| v.parse_request_id("request_id", &message.request_id))?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let request_id = Violations::run_checks(|v| v.parse_request_id("request_id", &message.request_id))?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let is_new_request =
             |series: &series::Series| series.manual_runs.iter().all(|run| run.request_id != request_id);
-        let stored = leader.replica.point_read_local(|rows| series::get(rows, leader.namespace, &message.id))?;
+        let stored = leader.replica.small_read_local(|rows| series::get(rows, leader.namespace, &message.id))?;
         if let Some(series) = stored.filter(is_new_request) {
             intake.check_topic_not_reserved("series.trigger.topic", &series.settings.template.topic).await?;
         }
         // A new request counts as one trigger in the namespace's quota, and a retry as none.
-        let _admission = intake
+        let _quota_reservation = intake
             .reserve_quota(|rows| {
                 Ok(series::get(rows, leader.namespace, &message.id)?.as_ref().is_some_and(is_new_request).into())
             })
             .await?;
-        let command = Command { series: message.id, kind: Some(Kind::RunNow(RunNow { request_id })) };
+        let command = Command { series: message.id, kind: Some(CommandKind::RunNow(RunNow { request_id })) };
         let outcome = leader.replica.commit_business_command::<SeriesBusiness>(leader.namespace, command).await?;
         let run = outcome.answer.manual_run.ok_or_else(|| Error::Internal("a manual run has no result".into()))?;
         let result = match run.result() {
@@ -55,8 +55,9 @@ pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result
     let prefix = format!("{}{{{id}}}.", series::WORK_ID_PREFIX);
     let replica = leader.replica.clone();
     let namespace = leader.namespace.to_owned();
-    let search =
-        async move { replica.read_linearizable(|rows| read::pending_with_prefix(rows, &namespace, &prefix)).await };
+    let search = async move {
+        replica.read_linearizable(|rows| read::due_or_retrying_with_prefix(rows, &namespace, &prefix)).await
+    };
     let pending = leader.call.spawn_with_deadline(search).await?;
     let mut aborted = 0;
     for chunk in pending.chunks(ABORTS_IN_FLIGHT) {
@@ -66,7 +67,7 @@ pub(super) async fn abort_pending(leader: LeaderContext<'_>, id: &str) -> Result
         });
         for result in futures::future::join_all(aborts).await {
             match result {
-                Ok((_, is_stopped)) => aborted += u32::from(is_stopped),
+                Ok((_, was_stopped_by_this_abort)) => aborted += u32::from(was_stopped_by_this_abort),
                 Err(Error::Refused { refusal: Refusal::AlreadyEnded(_) | Refusal::NotFound, .. }) => {}
                 Err(error) => return Err(error),
             }

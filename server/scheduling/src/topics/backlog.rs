@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use domain::gift::{self, SendWork, State};
 use domain::triggers::GIFT_SEND_TOPIC;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Partition, Replica, backlog};
@@ -17,7 +17,7 @@ use scheduler::dispatcher::{SessionStatus, WaitCause};
 use scheduler::lane::{Class, Position};
 use scheduler::read::{self, Cursor, ListQuery};
 use scheduler::record::{EVERY_NAMESPACE, Topic};
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::{Delay, Timestamp};
 
@@ -32,7 +32,7 @@ impl AnyNodeHandler<v1::ListBacklogRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::ListBacklogRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListBacklogResponse, Error> {
         if let Some(number) = message.partition {
             let partition = self.node.partition(number)?;
@@ -82,7 +82,7 @@ impl TopicHandler {
             topic: topic.into(),
             partition: Some(partition.number()),
         };
-        match self.node.forward_unless_leader(partition, &request, Call::with_timeout(LEADER_TIMEOUT)).await? {
+        match self.node.forward_unless_leader(partition, &request, CallContext::with_timeout(LEADER_TIMEOUT)).await? {
             Some(response) => Ok(response),
             None => self.local_backlog(partition, namespace, topic).await,
         }
@@ -92,14 +92,14 @@ impl TopicHandler {
         &self,
         partition: &Partition,
         namespace: &str,
-        name: &str,
+        topic_name: &str,
     ) -> Result<v1::ListBacklogResponse, Error> {
         partition.read_barrier().await?;
         let partition = &partition.require_local_replica()?;
         let is_wanted = |topic: &Topic| {
-            [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&name)
+            [EVERY_NAMESPACE, &topic.namespace].contains(&namespace) && ["", &topic.name].contains(&topic_name)
         };
-        let counted = counts::count_topics(partition, is_wanted).await?;
+        let counted = counts::topics_with_trigger_counts(partition, is_wanted).await?;
         let dispatch_state = backlog::dispatch_status(partition).await.ok_or_else(|| partition.not_leader_error())?;
         let topics = counted.iter().map(|(topic, counts)| topic_backlog(partition, &dispatch_state, topic, counts));
         Ok(v1::ListBacklogResponse {
@@ -124,10 +124,10 @@ fn topic_backlog(
     let serves = |session: &&SessionStatus| {
         *session.namespace == topic.namespace
             && !session.draining
-            && session.subscribed.iter().any(|name| **name == topic.name)
+            && session.subscribed_topics.iter().any(|name| **name == topic.name)
     };
     // The triggers that executors hold.
-    let outstanding = lanes().map(|lane| lane.dispatched as u64).sum();
+    let outstanding = lanes().map(|lane| lane.dispatched_unfinished as u64).sum();
     // The time by which the oldest waiting trigger exceeds the topic's lateness target.
     let past_target = lanes().map(|lane| backlog::lateness_beyond_target(partition, dispatch_state, lane, now)).max();
     partition.read_local(|rows| {
@@ -189,7 +189,7 @@ fn add_backlog(sum: &mut v1::TopicBacklog, part: &v1::TopicBacklog) {
 /// Returns whether executors have had time to report their leases to a new leader. Always true on a virtual clock,
 /// where that time does not pass by itself.
 pub(crate) fn has_lease_grace_ended(node: &Node, dispatch_state: &DispatchStatus) -> bool {
-    !dispatch_state.dispatcher.in_grace || node.clock().is_virtual()
+    !dispatch_state.dispatcher.in_failover_grace || node.clock().is_virtual()
 }
 
 /// Returns the last provider error of each gift in this topic whose send will be retried soon.
@@ -201,7 +201,7 @@ fn gift_send_errors(rows: &dyn Read, topic: &Topic, now: Timestamp) -> Result<Ve
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
-        states: vec![Outcome::Scheduled],
+        states: vec![TriggerStatus::Scheduled],
         due_from: Some(now),
         due_to: Some(now.after(SENDS_SEARCHED_AHEAD)),
         limit: SENDS_SEARCHED_MAX,

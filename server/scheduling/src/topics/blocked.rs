@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use node::cluster::queries::Query;
 use node::error::Error;
-use node::health::warnings::BLOCKED_WORK_PREFIX;
+use node::health::warnings::BLOCKED_WORK_WARNING_PREFIX;
 use node::partition::Replica;
 use scheduler::lane::Class;
 use scheduler::read;
@@ -31,14 +31,14 @@ pub(super) fn warnings(partitions: impl Iterator<Item = BlockedWaits>) -> Vec<St
         let hours = past_due_ms / 3_600_000;
         let id = id.replace('\'', r"'\''");
         format!(
-            "{BLOCKED_WORK_PREFIX}a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
+            "{BLOCKED_WORK_WARNING_PREFIX}a trigger of topic {namespace}/{topic} is {hours} hours past its due time; see \
              `bosingak trigger explain -n {namespace} '{id}'`"
         )
     });
     named
         .chain(
             (unnamed_count > 0)
-                .then(|| format!("{BLOCKED_WORK_PREFIX}{unnamed_count} more topics have such a trigger")),
+                .then(|| format!("{BLOCKED_WORK_WARNING_PREFIX}{unnamed_count} more topics have such a trigger")),
         )
         .collect()
 }
@@ -76,7 +76,9 @@ impl Query for LongestBlockedQuery {
             topics.iter().map(|topic| read::unfinished_and_completed_counts(rows, topic.lane(Class::Blocked))).collect()
         };
         for (topic, _) in topics.iter().zip(replica.read_local(counts)?).filter(|(_, (blocked, _))| *blocked > 0) {
-            if let Some((past_due, id)) = replica.longest_blocked(topic.id)?.filter(|(delay, _)| *delay >= WARN_AFTER) {
+            if let Some((past_due, id)) =
+                replica.most_overdue_blocked_trigger(topic.id)?.filter(|(delay, _)| *delay >= WARN_AFTER)
+            {
                 let namespace = topic.namespace.clone();
                 let topic = topic.name.clone();
                 waits.push(BlockedWait { namespace, topic, trigger_id: id, past_due_ms: past_due.as_millis() });

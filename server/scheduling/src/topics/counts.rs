@@ -33,21 +33,23 @@ pub(super) struct TriggerCounts {
 
 /// Returns the wanted topics with their counts, from this node's replica. It leaves out deleted topics, and those of
 /// canaries, the cluster's own test triggers.
-pub(super) async fn count_topics(
-    partition: &Replica,
+pub(super) async fn topics_with_trigger_counts(
+    replica: &Replica,
     is_wanted: impl Fn(&Topic) -> bool,
 ) -> Result<Vec<(Topic, TriggerCounts)>, Error> {
-    let until = partition.estimated_time().after(DUE_SOON_WINDOW);
+    let until = replica.current_time_for_estimates().after(DUE_SOON_WINDOW);
     // `|_| true` selects all lanes.
-    let ((not_due_by_lane, due_soon_by_topic), topics, snapshot) = partition
-        .with_wheel(|wheel| (wheel.pending_by_lane().iter().collect(), wheel.count_by_topic(until, |_| true)))
+    let ((not_due_by_lane, due_soon_by_topic), topics, snapshot) = replica
+        .read_wheel_with_snapshot(|wheel| {
+            (wheel.pending_by_lane().iter().collect(), wheel.count_due_before_by_topic(until, |_| true))
+        })
         .await?;
     let wanted = topics.iter().filter(|topic| !topic.deleted && !canary::is_canary_topic(topic) && is_wanted(topic));
     let count = |rows: &dyn Read, topic: &Topic| {
         let soon = due_soon_by_topic.get(&topic.id).copied().unwrap_or(0);
         Ok((topic.clone(), TriggerCounts { due_soon: soon, ..count_topic(rows, topic, &not_due_by_lane)? }))
     };
-    partition.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
+    replica.read_snapshot(&snapshot, |rows| wanted.map(|topic| count(rows, topic)).collect())
 }
 
 fn count_topic(

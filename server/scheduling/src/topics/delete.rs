@@ -28,21 +28,21 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
         message: v1::DeleteTopicRequest,
     ) -> Result<v1::DeleteTopicResponse, Error> {
         settings::check_topic_name(leader.namespace, &message.name)?;
-        let query = TopicUsesQuery { namespace: leader.namespace.to_owned(), topic: message.name };
+        let query = TopicReferencesQuery { namespace: leader.namespace.to_owned(), topic: message.name };
         let uses = self
             .node
             .query_all_partitions(&query, leader.call)
             .await?
             .into_iter()
-            .fold(TopicUses::default(), TopicUses::merge);
+            .fold(TopicReferences::default(), TopicReferences::merge);
         if !uses.exists {
             return Ok(v1::DeleteTopicResponse { deleted: false });
         }
-        let TopicUsesQuery { namespace, topic } = query;
+        let TopicReferencesQuery { namespace, topic } = query;
         uses.check_unused(&topic)?;
         // The automatic deletion of unused topics spares those with a version of their settings or a pause stamp. So a
         // topic that had neither gets none, and can still be deleted automatically after its next use.
-        let version = if uses.version > 0 { uses.version + 1 } else { 0 };
+        let version = if uses.settings_version > 0 { uses.settings_version + 1 } else { 0 };
         let now = leader.replica.current_time();
         // `false`: the deletion counts as a resume, not as a pause.
         let pause_stamp = if uses.pause_stamp > 0 { SetPause::stamp_after(uses.pause_stamp, now, false) } else { 0 };
@@ -53,7 +53,7 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
             SettingsChange::Deletion(command.clone()).propose(leader.replica)?.wait().await?.into_result(0)?;
         }
         if pause_stamp > 0 {
-            self.node.cluster().pauses.merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
+            self.node.cluster().known_pauses.merge([SetPause { namespace, topic, stamp: pause_stamp, pause: None }]);
         }
         let deletion = DeleteTopicQuery { command };
         let mut queries = Vec::new();
@@ -73,7 +73,7 @@ impl LeaderHandler<v1::DeleteTopicRequest> for TopicHandler {
 
 /// Asks the leader of a partition what uses a topic.
 #[derive(prost::Message)]
-pub(super) struct TopicUsesQuery {
+pub(super) struct TopicReferencesQuery {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
@@ -81,13 +81,13 @@ pub(super) struct TopicUsesQuery {
 }
 
 #[derive(prost::Message)]
-pub(super) struct TopicUses {
+pub(super) struct TopicReferences {
     /// Whether the topic or a series for it exists.
     #[prost(bool, tag = "1")]
     exists: bool,
     /// The version and the stamp of the stored topic, also if it is deleted.
     #[prost(uint64, tag = "2")]
-    version: u64,
+    settings_version: u64,
     #[prost(uint64, tag = "3")]
     pause_stamp: u64,
     #[prost(uint64, tag = "4")]
@@ -106,11 +106,11 @@ pub(super) struct TopicUses {
     example_series_id: String,
 }
 
-impl TopicUses {
-    fn merge(self, other: TopicUses) -> TopicUses {
-        TopicUses {
+impl TopicReferences {
+    fn merge(self, other: TopicReferences) -> TopicReferences {
+        TopicReferences {
             exists: self.exists || other.exists,
-            version: self.version.max(other.version),
+            settings_version: self.settings_version.max(other.settings_version),
             pause_stamp: self.pause_stamp.max(other.pause_stamp),
             scheduled: self.scheduled + other.scheduled,
             fired: self.fired + other.fired,
@@ -140,43 +140,46 @@ impl TopicUses {
         remedies.dedup();
         let text = format!("topic {topic} is in use ({}): first use {}", counts.join(", "), remedies.join(", "));
         let details = uses.map(|(name, count, _)| Detail::text(name, count));
-        Err(Error::Domain { partition: 0, refusal: domain::Refusal::with_reason("WRONG_STATE", text, details) })
+        Err(Error::BusinessRefused {
+            partition: 0,
+            refusal: domain::Refusal::from_public_reason("WRONG_STATE", text, details),
+        })
     }
 }
 
-impl Query for TopicUsesQuery {
+impl Query for TopicReferencesQuery {
     const NAME: &'static str = "topics.uses";
     const LEADER_ONLY: bool = true;
-    type Response = TopicUses;
+    type Response = TopicReferences;
 
-    async fn run(&self, replica: &Replica) -> Result<TopicUses, Error> {
+    async fn run(&self, replica: &Replica) -> Result<TopicReferences, Error> {
         replica.read_linearizable(|rows| Ok(self.uses_by_triggers(rows)?.merge(self.uses_by_series(rows)?))).await
     }
 }
 
-impl TopicUsesQuery {
-    fn uses_by_triggers(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
+impl TopicReferencesQuery {
+    fn uses_by_triggers(&self, rows: &dyn Read) -> Result<TopicReferences, StoreError> {
         let Some(topic) = read::find_topic(rows, &self.namespace, &self.topic)? else {
-            return Ok(TopicUses::default());
+            return Ok(TopicReferences::default());
         };
         let read::TopicCounts { scheduled, fired, retrying, dead_lettered, .. } = read::topic_counts(rows, topic.id)?;
         let exists = !topic.deleted;
-        let version = topic.version;
+        let settings_version = topic.settings_version;
         let pause_stamp = topic.settings.pause_stamp;
-        Ok(TopicUses {
+        Ok(TopicReferences {
             exists,
-            version,
+            settings_version,
             pause_stamp,
             scheduled,
             fired,
             retrying,
             dead_lettered,
-            ..TopicUses::default()
+            ..TopicReferences::default()
         })
     }
 
-    fn uses_by_series(&self, rows: &dyn Read) -> Result<TopicUses, StoreError> {
-        let mut uses = TopicUses::default();
+    fn uses_by_series(&self, rows: &dyn Read) -> Result<TopicReferences, StoreError> {
+        let mut uses = TopicReferences::default();
         let mut after = String::new();
         loop {
             let page = series::list(rows, &self.namespace, &after, SERIES_PER_READ)?;

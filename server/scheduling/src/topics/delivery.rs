@@ -9,7 +9,7 @@ use node::leadership::canary;
 use node::leadership::dispatch::{self, DispatchStatus};
 use node::partition::Replica;
 use node::partition::backlog::{self, Backlog};
-use node::validate::RESERVED_PREFIX;
+use node::validate::INTERNAL_NAME_PREFIX;
 use scheduler::dispatcher::{LaneStatus, WaitCause};
 use scheduler::lane::{LaneId, TopicId};
 use scheduler::read;
@@ -57,10 +57,10 @@ impl PartitionDeliveryCounts {
         let dispatch_state = backlog::dispatch_status(partition).await?;
         let until = partition.current_time().after(UNSERVED_LOOKAHEAD);
         // A blocked trigger needs no executor yet.
-        let counted = partition.with_wheel(|wheel| {
+        let counted = partition.read_wheel_with_snapshot(|wheel| {
             (
                 wheel.pending_by_lane().iter().collect(),
-                wheel.count_by_topic(until, |lane| lane.class().is_deliverable()),
+                wheel.count_due_before_by_topic(until, |lane| lane.class().is_deliverable()),
             )
         });
         let ((not_due, due_soon_by_topic), topics, snapshot) = counted.await.ok()?;
@@ -71,7 +71,9 @@ impl PartitionDeliveryCounts {
         // One executor process may have several streams, and counts once.
         let streams: HashSet<_> = streams
             .iter()
-            .map(|stream| (&stream.namespace, process::process_name(&stream.executor, &stream.subscribed)))
+            .map(|stream| {
+                (&stream.namespace, process::name_without_pool_suffix(&stream.executor, &stream.subscribed_topics))
+            })
             .collect();
         let mut delivery = PartitionDeliveryCounts {
             executor_count: streams.len() + polls.len(),
@@ -86,15 +88,15 @@ impl PartitionDeliveryCounts {
             delivery.add_lane(lane, due, topic.is_paused_or_rate_limited());
             *work_by_topic.entry(topic.id).or_default() += due;
             let counts = delivery.topic_counts_mut(topic);
-            counts.in_flight += lane.dispatched as u64;
+            counts.in_flight += lane.dispatched_unfinished as u64;
             if lane.wait_cause == Some(WaitCause::NoExecutor) {
-                counts.due_without_executor += due.saturating_sub(lane.dispatched as u64);
+                counts.due_without_executor += due.saturating_sub(lane.dispatched_unfinished as u64);
             }
             let past_target = backlog::lateness_beyond_target(partition, &dispatch_state, lane, now);
             counts.past_target_ms = counts.past_target_ms.max(past_target.as_millis());
         }
         let served = topics_with_executor(&dispatch_state);
-        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(RESERVED_PREFIX)) {
+        for topic in topics.iter().filter(|topic| !topic.is_paused() && !topic.name.starts_with(INTERNAL_NAME_PREFIX)) {
             if let Some(count) = work_by_topic.get(&topic.id)
                 && !served.contains(&(&*topic.namespace, &*topic.name))
             {
@@ -114,10 +116,10 @@ impl PartitionDeliveryCounts {
 
     /// Adds a lane with `due` triggers that have not ended. `is_throttled` is true under a pause or a rate limit.
     fn add_lane(&mut self, lane: &LaneStatus, due: u64, is_throttled: bool) {
-        let loaded = (lane.ready + lane.dispatched) as u64;
+        let loaded = (lane.ready_rows_in_memory + lane.dispatched_unfinished) as u64;
         self.overdue += loaded;
         let Some(cause) = lane.wait_cause else { return };
-        *self.waiting.entry(cause).or_default() += lane.ready as u64;
+        *self.waiting.entry(cause).or_default() += lane.ready_rows_in_memory as u64;
         let not_loaded = due.saturating_sub(loaded);
         // Under a pause or a rate limit, the triggers that the dispatcher has not loaded have not fired. So they wait
         // for that reason, whatever the loaded ones wait for.
@@ -150,11 +152,11 @@ fn due_by_lane<'a>(
 pub(crate) fn topics_with_executor(dispatch_state: &DispatchStatus) -> HashSet<(&str, &str)> {
     let mut served: HashSet<(&str, &str)> = HashSet::new();
     for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
-        served.extend(session.subscribed.iter().map(|topic| (&*session.namespace, &**topic)));
+        served.extend(session.subscribed_topics.iter().map(|topic| (&*session.namespace, &**topic)));
     }
     // A polling worker has no session between two polls, or while it works on a long job.
-    served.extend(dispatch_state.polled_topics.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
-    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.dispatched > 0);
+    served.extend(dispatch_state.recently_polled_topics.iter().map(|(namespace, topic)| (&**namespace, &**topic)));
+    let working = dispatch_state.dispatcher.lanes.iter().filter(|lane| lane.dispatched_unfinished > 0);
     served.extend(working.map(|lane| (&*lane.namespace, &*lane.topic)));
     served
 }

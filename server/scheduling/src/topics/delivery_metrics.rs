@@ -121,7 +121,7 @@ fn write_topic_gauges(page: &mut MetricsPage, deliveries: &[(u32, PartitionDeliv
 }
 
 async fn read_delivery_counts(partition: &Partition, now: Timestamp) -> Option<(u32, PartitionDeliveryCounts)> {
-    let partition = &partition.local_replica().filter(|replica| replica.has_leader())?;
+    let partition = &partition.local_replica().filter(|replica| replica.has_confirmed_leader())?;
     let delivery = match partition.is_leader() {
         true => tokio::time::timeout(PARTITION_TIMEOUT, PartitionDeliveryCounts::read_on_leader(partition, now))
             .await

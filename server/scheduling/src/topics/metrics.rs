@@ -26,10 +26,10 @@ type CountedTopic<'a> = (&'a Replica, Topic, TriggerCounts);
 type Labels = Vec<(&'static str, String)>;
 
 pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
-    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::complete_replica).collect();
+    let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
     let queries: Vec<_> = replicas
         .iter()
-        .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::count_topics(replica, |_| true)))
+        .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::topics_with_trigger_counts(replica, |_| true)))
         .collect();
     let mut counted_topics = Vec::new();
     for (response, replica) in futures::future::join_all(queries).await.into_iter().zip(&replicas) {
@@ -94,7 +94,7 @@ fn write_blocked(page: &mut MetricsPage, counted_topics: &[CountedTopic<'_>], to
     let mut blocked = BTreeMap::new();
     for (replica, topic, counts) in counted_topics.iter().filter(|(.., counts)| counts.blocked > 0) {
         let labels = [topic_labels(topic), vec![("partition", replica.number().to_string())]].concat();
-        let longest = replica.longest_blocked(topic.id).ok().flatten();
+        let longest = replica.most_overdue_blocked_trigger(topic.id).ok().flatten();
         let (count, seconds) = blocked.entry(labels).or_insert((0, 0));
         *count += counts.blocked;
         *seconds = longest.map_or(0, |(past_due, _)| past_due.as_millis() / 1_000).max(*seconds);
@@ -115,7 +115,7 @@ fn paused_seconds(node: &Node, replica: &Replica, topic: &Topic) -> i64 {
     /// A pause stored by the first release has no start time. Its age counts from when this process first saw one.
     static FIRST_SEEN: OnceLock<i64> = OnceLock::new();
     let now = node::wire::timestamp_to_proto(node.current_time()).seconds;
-    let pause = replica.point_read_local(|rows| pause::stored_pause(rows, topic));
+    let pause = replica.small_read_local(|rows| pause::stored_pause(rows, topic));
     let Ok(Some(pause)) = pause else { return 0 };
     now - pause.since.map_or_else(|| *FIRST_SEEN.get_or_init(|| now), |since| since.seconds)
 }

@@ -21,19 +21,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<blocked::LongestBlockedQuery>();
-    node.queries().serve::<node::health::open_parents::OpenParentsQuery>();
-    node.queries().serve::<delete::TopicUsesQuery>();
+    node.queries().register::<blocked::LongestBlockedQuery>();
+    node.queries().register::<node::health::open_parents::ParentsAcceptingChildrenQuery>();
+    node.queries().register::<delete::TopicReferencesQuery>();
     activity::register_queries(node);
-    node.queries().serve::<warnings::TopicsPerNamespaceQuery>();
-    node.queries().serve::<namespaces::UsageQuery>();
-    node.queries().serve::<settings::TopicCountsQuery>();
+    node.queries().register::<warnings::TopicsPerNamespaceQuery>();
+    node.queries().register::<namespaces::NamespaceUsageQuery>();
+    node.queries().register::<settings::TopicCountsQuery>();
 }
 
 /// Answers the calls about topics and namespaces.
@@ -52,7 +52,7 @@ impl TopicHandler {
         &self,
         query: &Q,
         unresponsive: &[u32],
-        call: Call,
+        call: CallContext,
     ) -> Vec<Result<Q::Response, Error>> {
         let mut queries = Vec::new();
         for partition in self.node.partitions() {
@@ -60,7 +60,7 @@ impl TopicHandler {
             queries.push(self.node.query_partition(
                 partition,
                 query,
-                if is_unresponsive { Call::with_timeout(Duration::ZERO) } else { call },
+                if is_unresponsive { CallContext::with_timeout(Duration::ZERO) } else { call },
             ));
         }
         futures::future::join_all(queries).await

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::{Partition, Replica};
@@ -36,7 +36,7 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
         v.require(rate <= SCHEDULES_PER_SECOND_MAX, "schedules_per_second", || {
             format!("expected at most {SCHEDULES_PER_SECOND_MAX}, or 0 for unlimited, got {rate}")
         });
-        v.finish(())?;
+        v.into_result(())?;
         // `sealed` turns payload encryption on or off. An empty hash means that it is off.
         let key_hash = message
             .sealed
@@ -52,7 +52,7 @@ impl LeaderHandler<v1::UpdateNamespaceRequest> for TopicHandler {
             let settings = Some(after).filter(|after| *after != NamespaceSettings::default());
             Ok(Namespace { settings, ..stored.clone() })
         };
-        let change = self.change_namespace(leader, update).await?;
+        let change = self.change_namespace_in_partition_0(leader, update).await?;
         let confirm = |partition| self.await_applied_on_leader(partition, leader.namespace, &change);
         futures::future::join_all(self.node.partitions().iter().map(confirm)).await;
         Ok(v1::UpdateNamespaceResponse { namespace: Some(self.read_namespace_with_usage(leader).await?) })
@@ -66,7 +66,8 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
         _: v1::ListNamespacesRequest,
     ) -> Result<v1::ListNamespacesResponse, Error> {
         let stored = leader.replica.read_linearizable(read::namespaces).await?;
-        let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
+        let usage =
+            sum_usage(self.node.query_all_partitions(&NamespaceUsageQuery::of(EVERY_NAMESPACE), leader.call).await?);
         let configured =
             stored.iter().filter(|row| row.pause.is_some() || row.settings.is_some()).map(|row| &row.namespace);
         let names: BTreeSet<_> = usage.keys().chain(configured).collect();
@@ -77,7 +78,7 @@ impl LeaderHandler<v1::ListNamespacesRequest> for TopicHandler {
 
 /// Asks for the topics and the pending triggers of a namespace, or of all for [`EVERY_NAMESPACE`].
 #[derive(prost::Message)]
-pub(super) struct UsageQuery {
+pub(super) struct NamespaceUsageQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
@@ -98,13 +99,13 @@ struct NamespaceUsage {
     pending_triggers: u64,
 }
 
-impl UsageQuery {
-    fn of(namespace: &str) -> UsageQuery {
-        UsageQuery { namespace: namespace.to_owned() }
+impl NamespaceUsageQuery {
+    fn of(namespace: &str) -> NamespaceUsageQuery {
+        NamespaceUsageQuery { namespace: namespace.to_owned() }
     }
 }
 
-impl Query for UsageQuery {
+impl Query for NamespaceUsageQuery {
     const NAME: &'static str = "namespaces.usage";
     type Response = UsageByNamespace;
 
@@ -144,12 +145,12 @@ fn sum_usage(parts: impl IntoIterator<Item = UsageByNamespace>) -> BTreeMap<Stri
 
 impl TopicHandler {
     /// Changes the row of a namespace in partition 0.
-    pub(super) async fn change_namespace(
+    pub(super) async fn change_namespace_in_partition_0(
         &self,
         leader: LeaderContext<'_>,
         change: impl Fn(&Namespace) -> Result<Namespace, Error>,
     ) -> Result<SettingsChange, Error> {
-        Violations::collect(|v| v.reject_reserved_namespace("namespace", leader.namespace))?;
+        Violations::run_checks(|v| v.reject_reserved_namespace("namespace", leader.namespace))?;
         // If a concurrent change is stored with the same version first, this one has no effect. It is then applied
         // again on top of that change.
         loop {
@@ -184,7 +185,8 @@ impl TopicHandler {
     }
 
     async fn read_namespace_with_usage(&self, leader: LeaderContext<'_>) -> Result<v1::Namespace, Error> {
-        let usage = sum_usage(self.node.query_all_partitions(&UsageQuery::of(leader.namespace), leader.call).await?);
+        let usage =
+            sum_usage(self.node.query_all_partitions(&NamespaceUsageQuery::of(leader.namespace), leader.call).await?);
         self.namespace_to_proto(leader.namespace, &usage)
     }
 
@@ -194,22 +196,22 @@ impl TopicHandler {
         &self,
         name: &str,
         unresponsive: &[u32],
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::Namespace, Error> {
-        let parts = self.query_each_partition(&UsageQuery::of(name), unresponsive, call).await;
+        let parts = self.query_each_partition(&NamespaceUsageQuery::of(name), unresponsive, call).await;
         let unconfirmed = super::unconfirmed_partitions(&parts, unresponsive);
         Ok(v1::Namespace { unconfirmed, ..self.namespace_to_proto(name, &sum_usage(parts.into_iter().flatten()))? })
     }
 
     /// Returns a row of this node's replica of partition 0, with the newest pause or resume that this node knows of.
     pub(super) fn namespace_with_newest_pause(&self, name: &str) -> Result<Namespace, Error> {
-        let mut row = self.node.settings_replica()?.point_read_local(|rows| read::namespace(rows, name))?;
-        self.node.cluster().pauses.apply_newer_to_namespace(&mut row);
+        let mut row = self.node.settings_replica()?.small_read_local(|rows| read::namespace(rows, name))?;
+        self.node.cluster().known_pauses.apply_newer_to_namespace(&mut row);
         Ok(row)
     }
 
     /// Returns the namespace whose pause applies to this one: itself, or else `*`.
-    pub(super) fn paused_namespace(&self, name: &str) -> Result<Option<Namespace>, Error> {
+    pub(super) fn namespace_whose_pause_applies(&self, name: &str) -> Result<Option<Namespace>, Error> {
         let rows = [self.namespace_with_newest_pause(name)?, self.namespace_with_newest_pause(EVERY_NAMESPACE)?];
         Ok(rows.into_iter().find(|row| row.pause.is_some()))
     }
@@ -219,12 +221,12 @@ impl TopicHandler {
         let settings = self.namespace_with_newest_pause(name)?.settings.unwrap_or_default();
         Ok(v1::Namespace {
             name: name.to_owned(),
-            pause: self.paused_namespace(name)?.and_then(pause::namespace_pause_to_proto),
+            pause: self.namespace_whose_pause_applies(name)?.and_then(pause::namespace_pause_to_proto),
             topics: matching.clone().map(|(_, usage)| usage.topics.len() as u32).sum(),
             pending: matching.map(|(_, usage)| usage.pending_triggers).sum(),
             pending_max: settings.pending_max,
             schedules_per_second: settings.schedules_per_second,
-            schedules_per_second_used: self.node.cluster().quotas.schedules_per_second(name),
+            schedules_per_second_used: self.node.cluster().quotas.measured_schedules_per_second(name),
             sealed: !settings.encryption_key_hash.is_empty(),
             unconfirmed: Vec::new(),
         })

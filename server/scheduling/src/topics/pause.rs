@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::format_partition_list;
 use node::error::Error;
 use node::partition::Partition;
@@ -51,7 +51,7 @@ impl AnyNodeHandler<v1::PauseTopicRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::PauseTopicRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PauseTopicResponse, Error> {
         // `Some("")` is a pause without a reason. `None` would be a resume.
         let request = PauseRequest::for_topic(namespace, &message.name, Some(""), call)?;
@@ -80,7 +80,7 @@ impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::PauseDeliveryRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PauseDeliveryResponse, Error> {
         let request = PauseRequest::for_topic(namespace, &message.name, Some(&message.reason), call)?;
         let decision = match self.decide_or_forward(&message, &request).await? {
@@ -100,7 +100,7 @@ impl AnyNodeHandler<v1::ResumeTopicRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::ResumeTopicRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ResumeTopicResponse, Error> {
         let decision = match self
             .decide_or_forward(&message, &PauseRequest::for_topic(namespace, &message.name, None, call)?)
@@ -120,7 +120,7 @@ impl AnyNodeHandler<v1::PauseNamespaceRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::PauseNamespaceRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::PauseNamespaceResponse, Error> {
         let request = PauseRequest::for_namespace(namespace, Some(&message.reason), call)?;
         let decision = match self.decide_or_forward(&message, &request).await? {
@@ -139,7 +139,7 @@ impl AnyNodeHandler<v1::ResumeNamespaceRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::ResumeNamespaceRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ResumeNamespaceResponse, Error> {
         let decision =
             match self.decide_or_forward(&message, &PauseRequest::for_namespace(namespace, None, call)?).await? {
@@ -160,7 +160,7 @@ struct PauseRequest<'a> {
     topic: &'a str,
     /// `None` for a resume.
     pause_reason: Option<String>,
-    call: Call,
+    call: CallContext,
 }
 
 impl<'a> PauseRequest<'a> {
@@ -168,17 +168,17 @@ impl<'a> PauseRequest<'a> {
         namespace: &'a str,
         topic: &'a str,
         reason: Option<&str>,
-        call: Call,
+        call: CallContext,
     ) -> Result<PauseRequest<'a>, Error> {
         settings::check_topic_name(namespace, topic)?;
         Ok(PauseRequest { topic, ..PauseRequest::for_namespace(namespace, reason, call)? })
     }
 
-    fn for_namespace(namespace: &'a str, reason: Option<&str>, call: Call) -> Result<PauseRequest<'a>, Error> {
+    fn for_namespace(namespace: &'a str, reason: Option<&str>, call: CallContext) -> Result<PauseRequest<'a>, Error> {
         let mut v = Violations::new();
         v.reject_reserved_namespace("namespace", namespace);
-        let reason = reason.map(|reason| v.check_name("reason", reason, 0..=REASON_CHARS_MAX));
-        v.finish(PauseRequest { namespace, topic: "", pause_reason: reason, call })
+        let reason = reason.map(|reason| v.check_and_normalize_name("reason", reason, 0..=REASON_CHARS_MAX));
+        v.into_result(PauseRequest { namespace, topic: "", pause_reason: reason, call })
     }
 
     /// Returns the pause or resume that follows `before`. Pausing again keeps the start time, and keeps the reason
@@ -216,7 +216,7 @@ impl PauseDecision {
     fn check_stored_anywhere(&self, node: &Node) -> Result<(), Error> {
         match self {
             PauseDecision::Stamped(pause)
-                if node.cluster().pauses.stamp(&pause.namespace, &pause.topic) < pause.stamp =>
+                if node.cluster().known_pauses.stamp(&pause.namespace, &pause.topic) < pause.stamp =>
             {
                 Err(Error::OutcomeUnknown { reason: "no partition has confirmed the change".into() })
             }
@@ -235,8 +235,8 @@ impl TopicHandler {
     ) -> Result<ControlFlow<R::Response, PauseDecision>, Error> {
         let node = &self.node;
         let settings_partition = self.node.partition(0)?;
-        let has_any_leader = node.partitions().iter().any(Partition::has_leader);
-        if settings_partition.has_leader() || !has_any_leader {
+        let has_any_leader = node.partitions().iter().any(Partition::has_confirmed_leader);
+        if settings_partition.has_confirmed_leader() || !has_any_leader {
             let result = match node.forward_unless_leader(settings_partition, message, request.call).await {
                 Ok(Some(response)) => return Ok(Break(response)),
                 Ok(None) => self.decide_as_leader(settings_partition, request).await,
@@ -249,8 +249,8 @@ impl TopicHandler {
             }
         }
         // Partition 0 is unavailable, but another partition has a leader. So this node stamps the change itself.
-        pause_sync::compare_with_peers(node, STAMP_COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
-        let before = pause_sync::newest_pause(node, request.namespace, request.topic)?;
+        pause_sync::learn_newest_from_peers(node, STAMP_COMPARE_TIMEOUT.min(request.call.time_left() / 4)).await;
+        let before = pause_sync::newest_pause_or_resume(node, request.namespace, request.topic)?;
         Ok(Continue(PauseDecision::Stamped(request.stamped_after(before, node.current_time()))))
     }
 
@@ -262,8 +262,8 @@ impl TopicHandler {
     ) -> Result<PauseDecision, Error> {
         let PauseRequest { namespace, topic, call, .. } = *request;
         let leader = LeaderContext { replica: &settings_partition.require_local_replica()?, namespace, call };
-        let known_pauses = &self.node.cluster().pauses;
-        pause_sync::compare_with_peers(&self.node, STAMP_COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
+        let known_pauses = &self.node.cluster().known_pauses;
+        pause_sync::learn_newest_from_peers(&self.node, STAMP_COMPARE_TIMEOUT.min(call.time_left() / 4)).await;
         let next_pause_and_stamp = |before| {
             let SetPause { stamp, pause, .. } = request.stamped_after(before, leader.replica.current_time());
             (pause, stamp)
@@ -281,7 +281,7 @@ impl TopicHandler {
             Ok(TopicSettings { paused: pause.is_some(), pause, pause_stamp, ..settings })
         };
         let change = match topic {
-            "" => self.change_namespace(leader, update_namespace).await?,
+            "" => self.change_namespace_in_partition_0(leader, update_namespace).await?,
             // The expected version 0 accepts any version.
             _ => self.change_topic_in_partition_0(leader, topic, 0, update_topic).await?,
         };
@@ -333,13 +333,13 @@ impl TopicHandler {
     }
 }
 
-fn confirmation_timeout(call: Call) -> Duration {
+fn confirmation_timeout(call: CallContext) -> Duration {
     CONFIRM_TIMEOUT.min(call.time_left() * 2 / 3)
 }
 
 /// Returns the pause that applies to a topic in the rows of one partition.
 pub(crate) fn stored_pause(rows: &dyn Read, topic: &Topic) -> Result<Option<v1::Pause>, StoreError> {
-    Ok(effective_pause(&topic.settings, read::paused_namespace(rows, &topic.namespace, &topic.name)?))
+    Ok(effective_pause(&topic.settings, read::namespace_whose_pause_applies(rows, &topic.namespace, &topic.name)?))
 }
 
 /// Returns the pause that applies to a topic: its own, or else that of its namespace.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::targets;
@@ -18,7 +18,7 @@ use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::Topics;
 use scheduler::command::{SetTopic, TopicSettings};
-use scheduler::machine::check_new_topic;
+use scheduler::machine::check_limits_for_new_topic;
 use scheduler::read;
 use scheduler::record::{self, Topic};
 use scheduler::reply::{Refusal, Reply};
@@ -57,11 +57,11 @@ impl LeaderHandler<v1::ListTopicsRequest> for TopicHandler {
         }
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, leader.call).await;
         // The empty name counts all topics. Some may exist only in other partitions, without stored settings.
-        let counts = self.count_in_all_partitions(leader.namespace, "", &[], leader.call).await;
+        let counts = self.count_triggers_in_all_partitions(leader.namespace, "", &[], leader.call).await;
         for name in counts.topics.keys() {
             stored_topics.entry(name.clone()).or_insert(None);
         }
-        if let Some(error) = counts.failure.clone().filter(|_| stored_topics.is_empty()) {
+        if let Some(error) = counts.partition_error.clone().filter(|_| stored_topics.is_empty()) {
             return Err(error);
         }
         let topics = stored_topics
@@ -95,9 +95,9 @@ impl LeaderHandler<v1::SetTopicTargetRequest> for TopicHandler {
             &mut v,
             "target",
             &message.target.unwrap_or_default(),
-            wire::MillisRange(0, LATENESS_TARGET_MS_MAX),
+            wire::DurationBoundsMs(0, LATENESS_TARGET_MS_MAX),
         );
-        let target_ms = v.finish(target.as_millis())?;
+        let target_ms = v.into_result(target.as_millis())?;
         let change = |before: &TopicSettings| Ok(TopicSettings { lateness_target_ms: target_ms, ..before.clone() });
         Ok(v1::SetTopicTargetResponse {
             // 0 accepts any version.
@@ -119,7 +119,7 @@ impl TopicHandler {
             leader.namespace,
             name,
             stored,
-            &self.count_in_all_partitions(leader.namespace, name, &[], leader.call).await,
+            &self.count_triggers_in_all_partitions(leader.namespace, name, &[], leader.call).await,
         )
     }
 
@@ -130,10 +130,10 @@ impl TopicHandler {
         namespace: &str,
         name: &str,
         unresponsive: &[u32],
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::Topic, Error> {
-        let totals = self.count_in_all_partitions(namespace, name, unresponsive, call).await;
-        let stored = self.node.settings_replica()?.point_read_local(|rows| read::find_topic(rows, namespace, name))?;
+        let totals = self.count_triggers_in_all_partitions(namespace, name, unresponsive, call).await;
+        let stored = self.node.settings_replica()?.small_read_local(|rows| read::find_topic(rows, namespace, name))?;
         self.topic_to_proto(namespace, name, stored, &totals)
     }
 
@@ -172,7 +172,7 @@ impl TopicHandler {
                 Ok((read::next_topic_version(rows, stored.as_ref())?, stored))
             });
             let (version, stored) = read.await?;
-            let current_version = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.version);
+            let current_version = stored.as_ref().filter(|topic| !topic.deleted).map(|topic| topic.settings_version);
             if current_version.is_none() {
                 self.check_topic_limit(leader, name).await?;
             }
@@ -183,16 +183,19 @@ impl TopicHandler {
             }
             let settings = change(&stored.map_or_else(record::default_topic_settings, |topic| topic.settings))?;
             // Partition 0 stores its own part of the topic's limits.
-            let settings = Some(node::cluster::shares::even_share(&settings, 0, self.node.config().partition_count));
+            let settings =
+                Some(node::cluster::shares::settings_with_even_share(&settings, 0, self.node.config().partition_count));
             let command = SetTopic { namespace: namespace.into(), topic: name.into(), version, settings };
             // The 0 is the partition that an error names.
             match SettingsChange::Topic(command.clone()).propose(settings_replica)?.wait().await?.into_result(0) {
                 // Apply also returns Done for an equal version. Only the stored settings show whether this change won.
                 Ok(Reply::Done) => match self.read_topic(namespace, name).await? {
-                    Some(topic) if topic.version == version && Some(&topic.settings) == command.settings.as_ref() => {
+                    Some(topic)
+                        if topic.settings_version == version && Some(&topic.settings) == command.settings.as_ref() =>
+                    {
                         return Ok(SettingsChange::Topic(command));
                     }
-                    Some(topic) if topic.version > version && expected_version != 0 => {
+                    Some(topic) if topic.settings_version > version && expected_version != 0 => {
                         return Err(Error::OutcomeUnknown {
                             reason: "another leader changed the topic meanwhile".into(),
                         });
@@ -216,20 +219,26 @@ impl TopicHandler {
     /// have it. An operator must be able to pause or limit the topics of a full namespace.
     async fn check_topic_limit(&self, leader: LeaderContext<'_>, name: &str) -> Result<(), Error> {
         let topics = leader.replica.read_local(Topics::load)?;
-        let Err(refusal) = check_new_topic(&topics, leader.namespace, name) else { return Ok(()) };
-        let totals =
-            self.count_in_all_partitions(leader.namespace, name, &[], Call::with_timeout(TOPIC_SEARCH_TIMEOUT)).await;
-        let is_new = totals.topics.is_empty() && totals.failure.is_none();
+        let Err(refusal) = check_limits_for_new_topic(&topics, leader.namespace, name) else { return Ok(()) };
+        let totals = self
+            .count_triggers_in_all_partitions(
+                leader.namespace,
+                name,
+                &[],
+                CallContext::with_timeout(TOPIC_SEARCH_TIMEOUT),
+            )
+            .await;
+        let is_new = totals.topics.is_empty() && totals.partition_error.is_none();
         if is_new { Err(Error::Refused { partition: 0, refusal }) } else { Ok(()) }
     }
 
     /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
-    async fn count_in_all_partitions(
+    async fn count_triggers_in_all_partitions(
         &self,
         namespace: &str,
         name: &str,
         unresponsive: &[u32],
-        call: Call,
+        call: CallContext,
     ) -> ClusterCounts {
         let query = TopicCountsQuery { namespace: namespace.to_owned(), topic: name.to_owned() };
         let parts = self.query_each_partition(&query, unresponsive, call).await;
@@ -239,7 +248,7 @@ impl TopicHandler {
         };
         for part in parts {
             let part = part.unwrap_or_else(|error| {
-                totals.failure = Some(error);
+                totals.partition_error = Some(error);
                 PartitionCounts::default()
             });
             for (name, partial) in part.topics {
@@ -265,7 +274,7 @@ impl TopicHandler {
     ) -> Result<v1::Topic, Error> {
         let exists = stored.is_some() || totals.topics.contains_key(name);
         let topic = self.topic_to_proto(namespace, name, stored, totals)?;
-        match &totals.failure {
+        match &totals.partition_error {
             // An unavailable partition must not hide that a pause has worked elsewhere.
             Some(error) if !exists || topic.pause.is_none() => Err(error.clone()),
             _ if !exists => Err(Error::NoSuchTopic { namespace: namespace.into(), topic: name.into() }),
@@ -281,13 +290,14 @@ impl TopicHandler {
         stored: Option<Topic>,
         totals: &ClusterCounts,
     ) -> Result<v1::Topic, Error> {
-        let (mut settings, version) =
-            stored.map_or_else(|| (record::default_topic_settings(), 0), |topic| (topic.settings, topic.version));
-        self.node.cluster().pauses.apply_newer_to_topic(namespace, name, &mut settings);
+        let (mut settings, version) = stored
+            .map_or_else(|| (record::default_topic_settings(), 0), |topic| (topic.settings, topic.settings_version));
+        self.node.cluster().known_pauses.apply_newer_to_topic(namespace, name, &mut settings);
         let mut topic = convert::topic_to_proto(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed_partitions);
-        let namespace_pause = self.paused_namespace(namespace)?.filter(|_| record::namespace_pause_applies_to(name));
+        let namespace_pause =
+            self.namespace_whose_pause_applies(namespace)?.filter(|_| record::namespace_pause_applies_to(name));
         topic.pause = pause::effective_pause(&settings, namespace_pause);
         topic.target = Some(wire::delay_to_proto(targets::lateness_target(
             name,
@@ -303,7 +313,7 @@ impl TopicHandler {
 struct ClusterCounts {
     topics: BTreeMap<String, v1::TopicCounts>,
     /// The error of a partition that the counts lack.
-    failure: Option<Error>,
+    partition_error: Option<Error>,
     /// The partitions that the counts may lack.
     unconfirmed_partitions: Vec<u32>,
 }
@@ -356,5 +366,5 @@ pub(super) fn check_topic_name(namespace: &str, name: &str) -> Result<(), Error>
     v.reject_reserved_namespace("namespace", namespace);
     v.check_topic("name", name);
     v.reject_reserved_name("name", name);
-    v.finish(())
+    v.into_result(())
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -25,18 +25,20 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
     let mut topic_count_queries = Vec::new();
     let mut blocked_queries = Vec::new();
     let mut api_key_checks = Vec::new();
-    for partition in
-        node.partitions().iter().filter(|candidate| candidate.has_leader() || candidate.complete_replica().is_some())
+    for partition in node
+        .partitions()
+        .iter()
+        .filter(|candidate| candidate.has_confirmed_leader() || candidate.usable_replica().is_some())
     {
         topic_count_queries.push(node.query_partition(
             partition,
             &TopicsPerNamespaceQuery {},
-            Call::with_timeout(ANSWER_TIMEOUT),
+            CallContext::with_timeout(ANSWER_TIMEOUT),
         ));
         blocked_queries.push(node.query_partition(
             partition,
             &LongestBlockedQuery {},
-            Call::with_timeout(ANSWER_TIMEOUT),
+            CallContext::with_timeout(ANSWER_TIMEOUT),
         ));
     }
     for (id, scope) in node.api_keys().topic_limited_keys() {
@@ -104,7 +106,9 @@ fn api_key_warning(id: &str, usage: TopicUsage) -> Option<String> {
     } else {
         return None;
     };
-    let list = usage.main_namespace.map_or_else(|| "namespace list".to_owned(), |name| format!("topic list -n {name}"));
+    let list = usage
+        .namespace_with_most_topics
+        .map_or_else(|| "namespace list".to_owned(), |name| format!("topic list -n {name}"));
     Some(format!("the API key {id} has {count} topics with {kind} (limit {max}); see `bosingak {list}`, and {remedy}"))
 }
 
@@ -165,7 +169,7 @@ mod tests {
         let payments = [PAYMENT_CONFIRM_TOPIC, PAYMENT_QUERY_TOPIC, PAYMENT_REFUND_TOPIC, PARTIAL_REFUND_TOPIC];
         let others =
             [INTERNAL_TOPIC, REMOTE_STEP_TOPIC, GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC, domain::series::TIMER_TOPIC];
-        for topic in channels.map(Channel::topic).into_iter().chain(payments).chain(others) {
+        for topic in channels.map(Channel::notification_topic).into_iter().chain(payments).chain(others) {
             assert!(scheduler::record::is_built_in_topic(topic), "{topic}");
         }
     }

@@ -8,7 +8,7 @@ use node::validate::Violations;
 use node::wire;
 use proto::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::command::{Abort, Kind, RetryNow};
+use scheduler::command::{Abort, CommandKind, RetryNow};
 use scheduler::dispatcher::OutcomeVerdict;
 use scheduler::lane::Generation;
 use scheduler::read;
@@ -24,7 +24,7 @@ impl LeaderHandler<v1::AbortRequest> for TriggerHandler {
         message: v1::AbortRequest,
     ) -> Result<v1::AbortResponse, Error> {
         let request_id = check_ids(leader, &message.id, &message.request_id)?;
-        let stored = leader.replica.point_read_local(|rows| read::get(rows, leader.namespace, &message.id))?;
+        let stored = leader.replica.small_read_local(|rows| read::get_trigger(rows, leader.namespace, &message.id))?;
         let generation = stored.map_or(Generation::from_number(0), |view| view.generation);
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
@@ -46,7 +46,7 @@ impl LeaderHandler<v1::RetryNowRequest> for TriggerHandler {
         let namespace = leader.namespace.to_owned();
         let expected_generation = message.expected_generation;
         let command = RetryNow { namespace, id: message.id, expected_generation, request_id };
-        match leader.replica.commit_scheduler_command(Kind::RetryNow(command)).await? {
+        match leader.replica.commit_scheduler_command(CommandKind::RetryNow(command)).await? {
             // `Moved` is the reply to any change of a due time.
             Reply::Moved(receipt) => {
                 Ok(v1::RetryNowResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
@@ -82,7 +82,7 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
     let mut v = Violations::new();
     v.reject_reserved_namespace("namespace", leader.namespace);
     v.check_trigger_id("id", id);
-    if domain::triggers::TriggerOwner::from_trigger_id(id).is_some() {
+    if domain::triggers::OwningRecordKind::from_trigger_id(id).is_some() {
         v.push(
             "id",
             "expected a trigger of your own; this one belongs to a gift, an order or a payment, so use the calls for that record",
@@ -91,5 +91,5 @@ fn check_ids(leader: LeaderContext<'_>, id: &str, request_id: &str) -> Result<By
         v.reject_internal_id("id", id);
     }
     let request = v.parse_request_id("request_id", request_id);
-    v.finish(request)
+    v.into_result(request)
 }

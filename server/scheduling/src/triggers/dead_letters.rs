@@ -1,13 +1,13 @@
 //! DeadLetterService: lists, summarizes, requeues and drops dead letters.
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, unexpected_reply};
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
 use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::response_size::PageBudget;
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::lane::{Generation, Position};
 use scheduler::read::{self, ListQuery};
 use scheduler::reply::Reply;
@@ -24,7 +24,7 @@ impl LeaderHandler<v1::RequeueDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RequeueDeadLetterRequest,
     ) -> Result<v1::RequeueDeadLetterResponse, Error> {
-        match leader.replica.commit_scheduler_command(Kind::Requeue(convert::requeue_command(message)?)).await? {
+        match leader.replica.commit_scheduler_command(CommandKind::Requeue(convert::requeue_command(message)?)).await? {
             // The trigger has moved out of the lane of dead letters.
             Reply::Moved(receipt) => Ok(v1::RequeueDeadLetterResponse {
                 generation: receipt.generation.number(),
@@ -41,7 +41,11 @@ impl LeaderHandler<v1::DropDeadLetterRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::DropDeadLetterRequest,
     ) -> Result<v1::DropDeadLetterResponse, Error> {
-        match leader.replica.commit_scheduler_command(Kind::Drop(convert::drop_dead_letter_command(message)?)).await? {
+        match leader
+            .replica
+            .commit_scheduler_command(CommandKind::Drop(convert::drop_dead_letter_command(message)?))
+            .await?
+        {
             Reply::Ended(receipt) => Ok(v1::DropDeadLetterResponse {
                 receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
             }),
@@ -55,7 +59,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
         &self,
         namespace: &str,
         message: v1::ListDeadLettersRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListDeadLettersResponse, Error> {
         let mut v = Violations::new();
         let conditions = v1::DeadLetterFilter {
@@ -69,8 +73,8 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
         let options_applied = message.order != 0 || conditions != v1::DeadLetterFilter::default();
         let selection = check_selection(&mut v, namespace, message.topic.clone(), conditions);
         let (triggers, next_page_token) =
-            match self.parse_start_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token) {
-                Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
+            match self.parse_page_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token) {
+                Some(start) => self.list_by_time(&selection, v.into_result(start)?, call).await?,
                 None => {
                     v.check_page_size("page_size", message.page_size);
                     // The token is only validated here, so that all invalid fields are reported together.
@@ -81,7 +85,7 @@ impl AnyNodeHandler<v1::ListDeadLettersRequest> for TriggerHandler {
                         self.node.partitions().len(),
                         decode_position,
                     );
-                    v.finish(())?;
+                    v.into_result(())?;
                     let read_part = |page_size, page_token| {
                         let message =
                             v1::ListDeadLettersRequest { page_size, page_token, with_total: false, ..message.clone() };
@@ -100,11 +104,11 @@ impl AnyNodeHandler<v1::SummarizeDeadLettersRequest> for TriggerHandler {
         &self,
         namespace: &str,
         message: v1::SummarizeDeadLettersRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
         let v1::SummarizeDeadLettersRequest { topic, error_contains, error_group, died_from, died_to, .. } = message;
         let conditions = v1::DeadLetterFilter { error_contains, error_group, died_from, died_to };
-        self.summarize_dead_letters(Violations::collect(|v| check_selection(v, namespace, topic, conditions))?, call)
+        self.summarize_dead_letters(Violations::run_checks(|v| check_selection(v, namespace, topic, conditions))?, call)
             .await
     }
 }
@@ -131,10 +135,10 @@ impl TriggerHandler {
         &self,
         selection: &ListSelection,
         message: v1::ListDeadLettersRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions().len();
-        let token = Violations::collect(|v| {
+        let token = Violations::run_checks(|v| {
             PageToken::parse(v, "page_token", &message.page_token, partitions, decode_position)
         })?;
         let partition = self.node.partition(token.partition)?;

@@ -3,8 +3,8 @@
 //! Each call postpones the trigger until a quiet period has passed, up to a deadline. The calls that are merged into
 //! one trigger are a *round*. The trigger of a round may have to wait until that of an earlier round has ended.
 
-use domain::debounce::{self, Command, Debounces, Kind};
-use node::admission::TriggerIntake;
+use domain::debounce::{self, Command, CommandKind, DebounceBusiness};
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use node::wire;
 use proto::v1;
@@ -24,18 +24,18 @@ impl LeaderHandler<v1::DebounceRequest> for TriggerHandler {
         let mut debounce_call = convert::debounce_command(message, self.node.time_zones())?;
         // The quiet period is relative to the partition's time, so reject the call while that time does not advance.
         leader.replica.proposer().check_clock_not_held()?;
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("topic", &debounce_call.trigger.topic).await?;
-        intake.encrypt_payload(&id, &mut debounce_call.trigger.payload)?;
+        intake.encrypt_payload_if_configured(&id, &mut debounce_call.trigger.payload)?;
         let _quota_reservation = intake
             .reserve_quota(|rows| {
                 debounce::count_new_triggers(rows, leader.namespace, &id, &debounce_call, leader.replica.current_time())
             })
             .await?;
-        let command = Command { id: id.clone(), kind: Some(Kind::Call(Box::new(debounce_call))) };
-        let outcome = leader.replica.commit_business_command::<Debounces>(leader.namespace, command).await?;
+        let command = Command { id: id.clone(), kind: Some(CommandKind::Call(Box::new(debounce_call))) };
+        let outcome = leader.replica.commit_business_command::<DebounceBusiness>(leader.namespace, command).await?;
         let round = outcome.answer;
-        let receipt = round.receipt.receipt().map_err(|error| Error::Internal(error.to_string()))?;
+        let receipt = round.receipt.to_receipt().map_err(|error| Error::Internal(error.to_string()))?;
         Ok(v1::DebounceResponse {
             namespace: leader.namespace.to_owned(),
             trigger_id: debounce::trigger_id(&id, round.number),

@@ -4,19 +4,19 @@
 
 use std::collections::BTreeMap;
 
-use leader::dues::NextEntry;
-use node::call::Call;
+use leader::due_times::NextEntry;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::leadership::canary;
 use node::partition::Replica;
 use node::validate::{Violations, format_millis};
-use node::wire::{self, MillisRange};
+use node::wire::{self, DurationBoundsMs};
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
 use scheduler::read;
 use scheduler::time::{Delay, Timestamp};
-use scheduler::wheel::forecast::{Error as GridError, Forecast, Grid};
+use scheduler::wheel::forecast::{Error as GridError, Forecast, ForecastGrid};
 
 use super::TriggerHandler;
 
@@ -29,14 +29,14 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
         &self,
         _: &str,
         message: v1::ForecastRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ForecastResponse, Error> {
         let mut v = Violations::new();
         if !message.topic.is_empty() {
             v.check_topic("topic", &message.topic);
         }
         let (step, span) = step_and_span(&mut v, &message);
-        v.finish(())?;
+        v.into_result(())?;
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         // Start now, or at the oldest trigger that is due and has not fired yet. The watermark is no use here, because
         // it does not advance in an idle partition.
@@ -54,13 +54,13 @@ impl AnyNodeHandler<v1::ForecastRequest> for TriggerHandler {
 /// Returns the step and the span of a request, with their defaults.
 fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, Delay) {
     let mut requested = |field, requested: Option<_>| {
-        requested.map(|requested| wire::delay_from_proto(v, field, &requested, MillisRange(1, u64::MAX)))
+        requested.map(|requested| wire::delay_from_proto(v, field, &requested, DurationBoundsMs(1, u64::MAX)))
     };
     let step = requested("step", message.step).unwrap_or(Delay::from_millis(MINUTE_MS));
     let span =
         requested("span", message.span).unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(DEFAULT_STEPS)));
     let format_delay = |delay: Delay| format_millis(delay.as_millis());
-    match Grid::new(Timestamp::MIN, step, span) {
+    match ForecastGrid::new(Timestamp::MIN, step, span) {
         Ok(_) => {}
         // `delay_from_proto` has already reported the zero.
         Err(_) if step == Delay::ZERO || span == Delay::ZERO => {}
@@ -108,8 +108,8 @@ impl Query for NextDueQuery {
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
         Ok(match replica.published_state().next_entry_needed() {
             NextEntry::At(at) => at.as_millis(),
-            // `Soon` asks for an entry for internal work, such as the sweep, and has no due time.
-            NextEntry::Soon | NextEntry::Never => u64::MAX,
+            // `SoonForInternalWork` asks for an entry for internal work, such as the sweep, and has no due time.
+            NextEntry::SoonForInternalWork | NextEntry::Never => u64::MAX,
         })
     }
 }
@@ -135,7 +135,7 @@ impl Query for ForecastCellsQuery {
     async fn run(&self, replica: &Replica) -> Result<v1::ForecastResponse, Error> {
         let step = Delay::from_millis(self.step_ms);
         let span = Delay::from_millis(self.span_ms);
-        let grid = Grid::new(Timestamp::from_millis(self.from_ms), step, span)
+        let grid = ForecastGrid::new(Timestamp::from_millis(self.from_ms), step, span)
             .map_err(|error| Error::Internal(error.to_string()))?;
         let mut forecast = Forecast::new(grid);
         let topics = replica.published_state().topics();
@@ -192,14 +192,14 @@ mod tests {
         let seconds = |seconds| prost_types::Duration { seconds, nanos: 0 };
         let message =
             v1::ForecastRequest { step: Some(seconds(step_s)), span: span_s.map(seconds), ..Default::default() };
-        Violations::collect(|v| step_and_span(v, &message)).map_err(|error| error.to_string())
+        Violations::run_checks(|v| step_and_span(v, &message)).map_err(|error| error.to_string())
     }
 
     #[test]
     fn every_allowed_step_has_a_default_span() {
         for step_s in (1..60).flat_map(|count| [count, count * 60, count * 3_600]) {
             let (step, span) = grid(step_s, None).expect("a grid");
-            assert!(Grid::new(Timestamp::MIN, step, span).is_ok(), "{step_s} s");
+            assert!(ForecastGrid::new(Timestamp::MIN, step, span).is_ok(), "{step_s} s");
         }
         assert_eq!(
             [60, 1_800].map(|step_s| grid(step_s, None).expect("a grid").1.as_millis()),

@@ -5,7 +5,7 @@
 
 use axum::extract::State;
 use axum::http::{HeaderMap, Uri};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;
 use node::wire::trace::TraceParent;
@@ -15,7 +15,7 @@ use protojson::Error as JsonError;
 use rpc::RequestAudit;
 use rpc::auth::caller::Caller;
 use rpc::http::exchange::{REQUEST_ID_HEADER, RequestTimeout};
-use rpc::http::json::{JsonBody, JsonResponse, Path, fill_from_path};
+use rpc::http::json::{JsonBody, JsonResponse, Path, fill_or_match_path_parameter};
 use rpc::http::{HttpState, Problem};
 use serde_json::json;
 
@@ -36,12 +36,12 @@ pub(crate) async fn schedule(
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
     audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
-    message.items.iter().try_for_each(|item| caller.check_schedule(item))?;
+    message.items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
     let mut results = Vec::new();
     if !message.items.is_empty() {
         let key_id = caller.key_id();
         let trace = TraceParent::from_headers(&headers);
-        let handle = async |message, call: Call| {
+        let handle = async |message, call: CallContext| {
             api.handler.schedule_batch(message, call.with_api_key_id(key_id).with_trace(trace)).await
         };
         results = api.answer_within_deadline("BatchSchedule", timeout, message, handle).await?.results;
@@ -71,8 +71,9 @@ pub(crate) async fn cancel(
     audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
     let mut results = Vec::new();
     if !message.items.is_empty() {
-        let handle =
-            async |message, call: Call| api.handler.cancel_batch(message, call.with_api_key_id(caller.key_id())).await;
+        let handle = async |message, call: CallContext| {
+            api.handler.cancel_batch(message, call.with_api_key_id(caller.key_id())).await
+        };
         results = api.answer_within_deadline("BatchCancel", timeout, message, handle).await?.results;
     }
     let results = results.into_iter().map(|item| match item.result {
@@ -89,7 +90,7 @@ fn read_items<B: Name, I: Name + Default>(body: &JsonBody, uri: &Uri) -> Result<
         return Err(Problem::invalid_field("query", "expected no query parameters: put the fields into each item"));
     }
     let items = protojson::parse_batch_items::<B, I>(&body.0)?;
-    Violations::collect(|v| v.check_batch_size("items", items.len()))?;
+    Violations::run_checks(|v| v.check_batch_size("items", items.len()))?;
     Ok(items)
 }
 
@@ -100,13 +101,13 @@ fn check_items<I>(
     namespace: String,
     namespace_of: fn(&mut I) -> &mut String,
 ) -> Result<(Vec<I>, Vec<Option<Problem>>), Problem> {
-    let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
-    caller.check_namespace(&namespace)?;
+    let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
+    caller.check_namespace_access(&namespace)?;
     let mut items = Vec::with_capacity(parsed_items.len());
     let mut problems = Vec::with_capacity(parsed_items.len());
     for item in parsed_items {
         let checked = item.map_err(Problem::from).and_then(|mut item| {
-            fill_from_path(namespace_of(&mut item), &namespace, "namespace")?;
+            fill_or_match_path_parameter(namespace_of(&mut item), &namespace, "namespace")?;
             items.push(item);
             Ok(())
         });

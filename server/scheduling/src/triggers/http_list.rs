@@ -3,7 +3,7 @@
 
 use axum::extract::State;
 use input::time::restore_offset_plus;
-use node::call::Call;
+use node::call::CallContext;
 use node::validate::Violations;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
@@ -35,7 +35,7 @@ pub(super) fn parse_filter(
             _ => v.push("label", format!("expected KEY=VALUE, got {}", node::validate::quote_value(&label))),
         }
     }
-    v.finish(()).map_err(Problem::from)?;
+    v.into_result(()).map_err(Problem::from)?;
     // Decoding the query string has turned the `+` of a UTC offset into a space.
     let filter = json!({
         "topic": topic,
@@ -45,7 +45,7 @@ pub(super) fn parse_filter(
         "labels": label_map,
     });
     let Value::Object(filter) = filter else { return Ok(v1::TriggerFilter::default()) };
-    protojson::from_object(filter).map_err(|error| Problem::from(error).with_renamed_fields(parameter_name))
+    protojson::from_object(filter).map_err(|error| Problem::from(error).with_renamed_fields(query_parameter_for_field))
 }
 
 /// Builds the protocol's conditions on dead letters from query parameters. Returns `None` if none has a value.
@@ -66,7 +66,7 @@ pub(super) fn parse_dead_letter_filter(
 }
 
 /// Returns the query parameter for a field of the filter.
-pub(super) fn parameter_name(field: &str) -> String {
+pub(super) fn query_parameter_for_field(field: &str) -> String {
     let field = field.strip_prefix("filter.").unwrap_or(field);
     let field = field.strip_prefix("deadLetters.").unwrap_or(field);
     match field.split('[').next().unwrap_or_default() {
@@ -84,7 +84,7 @@ pub(crate) async fn list(
     Query(query): Query<ListTriggersQuery>,
 ) -> Result<JsonResponse, Problem> {
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
-    let namespace = Violations::collect(|v| v.check_namespace("namespace", namespace))?;
+    let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
     let dead_letters =
         parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
     // This request only serves to parse `order` as the JSON API would.
@@ -99,13 +99,13 @@ pub(crate) async fn list(
         page_token: query.page_token.unwrap_or_default(),
     };
     let handler = api.handler.clone();
-    let call = move |message: v1::ListRequest, call: Call| {
+    let handle = move |message: v1::ListRequest, call: CallContext| {
         call.spawn_with_deadline(async move { handler.handle_on_any_node(&namespace, message, call).await })
     };
     let page = api
-        .answer_within_deadline("List", deadline, message, call)
+        .answer_within_deadline("List", deadline, message, handle)
         .await
-        .map_err(|problem| problem.with_renamed_fields(parameter_name))?;
+        .map_err(|problem| problem.with_renamed_fields(query_parameter_for_field))?;
     JsonResponse::from_message(&page)
 }
 
@@ -115,9 +115,9 @@ mod tests {
 
     #[test]
     fn fields_have_the_names_of_the_query() {
-        assert_eq!(parameter_name("filter.dueFrom"), "dueFrom");
-        assert_eq!(parameter_name("filter.labels[\"k\"]"), "label[\"k\"]");
-        assert_eq!(parameter_name("pageSize"), "pageSize");
+        assert_eq!(query_parameter_for_field("filter.dueFrom"), "dueFrom");
+        assert_eq!(query_parameter_for_field("filter.labels[\"k\"]"), "label[\"k\"]");
+        assert_eq!(query_parameter_for_field("pageSize"), "pageSize");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use rpc::http::{HttpState, Problem, sse};
 use rpc::routes::queries::WatchTriggersQuery;
 
 use super::TriggerHandler;
-use super::http_list::{parameter_name, parse_dead_letter_filter, parse_filter};
+use super::http_list::{parse_dead_letter_filter, parse_filter, query_parameter_for_field};
 
 /// Watches triggers.
 pub(crate) async fn watch(
@@ -22,17 +22,23 @@ pub(crate) async fn watch(
     let last_event_id =
         headers.get("last-event-id").map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let filter = parse_filter(query.topic, query.state, (query.due_from, query.due_to), query.label)?;
-    let dead_letters =
+    let dead_letter_filter =
         parse_dead_letter_filter(query.error_contains, query.error_group, query.died_from, query.died_to)?;
     let message = v1::WatchRequest {
         namespace,
         id: query.id.unwrap_or_default(),
-        filter: Some(v1::TriggerFilter { blocked: query.blocked == Some(true), dead_letters, ..filter }),
+        filter: Some(v1::TriggerFilter {
+            blocked: query.blocked == Some(true),
+            dead_letters: dead_letter_filter,
+            ..filter
+        }),
         cursor: last_event_id.filter(|id| !id.is_empty()).or(query.cursor).unwrap_or_default(),
     };
     let permit = api.try_acquire_watch_permit()?;
-    let prepared =
-        api.handler.prepare_watch(message).map_err(|error| Problem::from(error).with_renamed_fields(parameter_name))?;
+    let prepared = api
+        .handler
+        .prepare_watch(message)
+        .map_err(|error| Problem::from(error).with_renamed_fields(query_parameter_for_field))?;
     // An old cursor makes the watch list the triggers again. It must not be rejected: an EventSource never reconnects
     // after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;

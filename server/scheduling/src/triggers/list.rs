@@ -1,13 +1,13 @@
 //! Lists triggers in pages, by default one partition after another.
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::leadership::canary;
 use node::validate::Violations;
 use node::wire;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
-use rpc::response_size::{LISTED_BYTES_MAX, PageBudget};
+use rpc::response_size::{PageBudget, RESPONSE_ITEMS_BYTES_MAX};
 use scheduler::command::Label;
 use scheduler::read::{self, Cursor, DeadLetterFilter, ListQuery};
 
@@ -29,7 +29,7 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         &self,
         namespace: &str,
         message: v1::ListRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListResponse, Error> {
         let mut v = Violations::new();
         let filter = message.filter.clone().unwrap_or_default();
@@ -37,10 +37,10 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
         // Releases before 0.4.0 ignore these two options, so the response confirms that they were used. Order 0 is the
         // default.
         let options_applied = message.order != 0 || filter.dead_letters.is_some();
-        let start = self.parse_start_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
+        let start = self.parse_page_if_time_ordered(&mut v, message.order, message.page_size, &message.page_token);
         let selection = ListSelection { namespace: query.namespace, filter };
         let (triggers, next_page_token) = match start {
-            Some(start) => self.list_by_time(&selection, v.finish(start)?, call).await?,
+            Some(start) => self.list_by_time(&selection, v.into_result(start)?, call).await?,
             None => {
                 let read_part = |page_size, page_token| {
                     let message = v1::ListRequest { page_size, page_token, with_total: false, ..message.clone() };
@@ -60,7 +60,7 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
 pub(super) async fn fill_page<F>(
     size: u32,
     mut token: String,
-    call: Call,
+    call: CallContext,
     read_part: impl Fn(u32, String) -> F,
 ) -> Result<TriggerPage, Error>
 where
@@ -95,14 +95,14 @@ impl TriggerHandler {
         &self,
         namespace: &str,
         message: v1::ListRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<TriggerPage, Error> {
         let mut v = Violations::new();
         let limit = v.check_page_size("page_size", message.page_size);
         let query = filter_to_query(&mut v, namespace.to_owned(), message.filter.clone().unwrap_or_default());
         let partitions = self.node.partitions().len();
         let token = PageToken::parse(&mut v, "page_token", &message.page_token, partitions, Cursor::from_bytes);
-        v.finish(())?;
+        v.into_result(())?;
         let partition = self.node.partition(token.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok((response.triggers, response.next_page_token));
@@ -114,9 +114,9 @@ impl TriggerHandler {
             page.items.iter().map(|view| Cursor { lane: view.lane, position: view.position }).collect();
         let count = cursors.len();
         let mut triggers = Vec::new();
-        let last_included = PageBudget::new(count)
+        let last_included_cursor = PageBudget::new(count)
             .fill(&mut triggers, cursors.into_iter().zip(partition.triggers_to_proto(page.items).await));
-        let after = if triggers.len() < count { last_included } else { page.next };
+        let after = if triggers.len() < count { last_included_cursor } else { page.next };
         Ok((triggers, token.next_page_token(after, partitions, |cursor| cursor.to_bytes().to_vec())))
     }
 }
@@ -139,8 +139,8 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
         due_to: filter.due_to.map(|at| wire::timestamp_from_proto(v, "filter.due_to", &at)),
         labels: filter.labels.into_iter().map(|(key, value)| Label { key, value }).collect(),
         only_blocked: filter.blocked,
-        dead_letters,
-        page_bytes_max: LISTED_BYTES_MAX,
+        dead_letter_filter: dead_letters,
+        page_bytes_max: RESPONSE_ITEMS_BYTES_MAX,
         ..ListQuery::default()
     }
 }
@@ -231,7 +231,7 @@ mod tests {
     fn parse(text: &str) -> Result<PageToken<Vec<u8>>, Error> {
         let mut v = Violations::new();
         let token = PageToken::parse(&mut v, "page_token", text, 4, |bytes| Some(bytes.to_vec()));
-        v.finish(token)
+        v.into_result(token)
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use futures::future::try_join_all;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -91,7 +91,7 @@ pub(super) struct TimePageStart {
 
 impl TriggerHandler {
     /// Validates the page of a request. Returns `None` if the request has the default order.
-    pub(super) fn parse_start_if_time_ordered(
+    pub(super) fn parse_page_if_time_ordered(
         &self,
         v: &mut Violations,
         order: i32,
@@ -117,13 +117,13 @@ impl TriggerHandler {
         &self,
         selection: &ListSelection,
         start: TimePageStart,
-        call: Call,
+        call: CallContext,
     ) -> Result<TriggerPage, Error> {
         let partitions = self.node.partitions();
         let mut budget = PageBudget::new(start.size);
         let mut page = Vec::new();
         let mut last_key = start.after;
-        let read_partition = |number: usize, after, items: usize, bytes: usize, rows: usize| {
+        let read_partition = |partition_index: usize, after, items: usize, bytes: usize, rows: usize| {
             let [items, bytes, rows] = [items, bytes, rows].map(|limit| limit as u64);
             let query = PageByTimeQuery {
                 selection: selection.clone(),
@@ -132,7 +132,9 @@ impl TriggerHandler {
                 bytes_max: bytes,
                 scanned_rows_max: rows,
             };
-            async move { self.node.query_partition(&partitions[number], &query, call).await.map(PartitionBuffer::from) }
+            async move {
+                self.node.query_partition(&partitions[partition_index], &query, call).await.map(PartitionBuffer::from)
+            }
         };
         let partition_count = partitions.len();
         // Each partition first returns about twice its even part of the page. These reads may scan half of the rows.
@@ -234,23 +236,23 @@ impl Query for PageByTimeQuery {
     async fn run(&self, replica: &Replica) -> Result<PartitionPage, Error> {
         let limit = self.items_max as usize;
         let bytes = self.bytes_max as usize;
-        let number = replica.number();
+        let partition = replica.number();
         let query = ListQuery {
             limit,
             page_bytes_max: bytes,
             current_time: replica.current_time(),
             ..self.selection.to_query()
         };
-        let after = Some(self.after.position_in(number));
+        let after = Some(self.after.position_in(partition));
         let page = replica
             .read_linearizable(|rows| read::list_by_time(rows, &query, after, self.scanned_rows_max as usize))
             .await?;
-        let keys: Vec<SortKey> = page.items.iter().map(|view| SortKey::new(number, view.position)).collect();
+        let keys: Vec<SortKey> = page.items.iter().map(|view| SortKey::new(partition, view.position)).collect();
         let items = keys
             .into_iter()
             .zip(replica.triggers_to_proto(page.items).await)
             .map(|(key, trigger)| KeyedTrigger { key, trigger });
-        let next = page.next.map(|position| SortKey::new(number, position));
+        let next = page.next.map(|position| SortKey::new(partition, position));
         Ok(PartitionPage { items: items.collect(), scanned_up_to: next, scanned_rows: page.rows_read as u64 })
     }
 }

@@ -30,15 +30,15 @@ use tokio::sync::Semaphore;
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<list_by_time::PageByTimeQuery>();
-    node.queries().serve::<total::TotalQuery>();
-    node.queries().serve::<total::ErrorGroupsQuery>();
-    node.queries().serve::<forecast::NextDueQuery>();
-    node.queries().serve::<forecast::ForecastCellsQuery>();
-    node.queries().serve::<watch_reads::RetainChangesQuery>();
-    node.queries().serve::<watch_reads::ListPageQuery>();
-    node.queries().serve::<watch_reads::ChangesQuery>();
-    node.queries().serve::<watch_reads::TriggersByIdQuery>();
+    node.queries().register::<list_by_time::PageByTimeQuery>();
+    node.queries().register::<total::MatchingTriggerCountQuery>();
+    node.queries().register::<total::DeadLettersByErrorQuery>();
+    node.queries().register::<forecast::NextDueQuery>();
+    node.queries().register::<forecast::ForecastCellsQuery>();
+    node.queries().register::<watch_reads::CheckAndRetainChangesQuery>();
+    node.queries().register::<watch_reads::ListPageQuery>();
+    node.queries().register::<watch_reads::WaitForChangesQuery>();
+    node.queries().register::<watch_reads::TriggersByIdQuery>();
 }
 
 /// Answers the calls about triggers.

@@ -3,17 +3,17 @@
 //! A request's *fingerprint* is the hash by which its duplicates are recognized. Releases up to 0.3.0 rounded the
 //! numbers in JSON payloads, so `adopt_rounded_fingerprint` lets a retry match a trigger that they stored.
 
-use leader::entry::Commands;
+use leader::entry::EncodedCommands;
 use node::error::Error;
 use node::leadership::proposer::PendingReplies;
 use node::partition::Replica;
 use node::wire;
 use proto::v1;
-use scheduler::command::{Command, Kind};
+use scheduler::command::{Command, CommandKind};
 use scheduler::read;
 use scheduler::reply::{Refusal, Reply};
 
-use crate::convert::{EncodedRequest, ValidatedSchedule};
+use crate::convert::{CanonicalScheduleBytes, ValidatedSchedule};
 
 /// The result of one request.
 pub(super) type ScheduleResult = Result<v1::ScheduleResponse, Error>;
@@ -24,17 +24,22 @@ pub(super) async fn schedule_one(replica: &Replica, validated: ValidatedSchedule
     original.adopt_rounded_fingerprint(replica, &mut command);
     let pending =
         PendingSchedule { original_request: original, namespace: command.namespace.clone(), id: command.id.clone() };
-    let proposal = replica.proposer().propose(Kind::Schedule(command))?;
+    let proposal = replica.proposer().propose(CommandKind::Schedule(command))?;
     pending.into_result(replica, proposal.wait().await?.reply)
 }
 
 /// Returns the response to a Schedule that was not rejected, with the present state of the trigger.
-pub(super) fn response_with_state(replica: &Replica, namespace: String, id: String, reply: Reply) -> ScheduleResult {
+pub(super) fn schedule_response_with_state(
+    replica: &Replica,
+    namespace: String,
+    id: String,
+    reply: Reply,
+) -> ScheduleResult {
     let mut response = wire::schedule_response(replica.number(), namespace, id, reply)?;
     // A duplicate request gets the first request's reply, but the trigger's state may have changed since, so read it.
     // The write has succeeded, so a failed read only leaves the state unset.
     if response.replayed {
-        let stored = replica.point_read_local(|rows| read::get(rows, &response.namespace, &response.id));
+        let stored = replica.small_read_local(|rows| read::get_trigger(rows, &response.namespace, &response.id));
         response
             .set_state(stored.ok().flatten().map(|view| wire::trigger_state_to_proto(view.state)).unwrap_or_default());
     }
@@ -43,7 +48,7 @@ pub(super) fn response_with_state(replica: &Replica, namespace: String, id: Stri
 
 /// The parts of a request that are needed to build its response.
 struct PendingSchedule {
-    original_request: EncodedRequest,
+    original_request: CanonicalScheduleBytes,
     namespace: String,
     id: String,
 }
@@ -56,7 +61,7 @@ impl PendingSchedule {
                 .ok_or(Error::Refused { partition: replica.number(), refusal })?,
             reply => reply,
         };
-        response_with_state(replica, self.namespace, self.id, reply)
+        schedule_response_with_state(replica, self.namespace, self.id, reply)
     }
 
     /// Returns the reply to the request that created the trigger, if this request is a duplicate that the state machine
@@ -66,7 +71,7 @@ impl PendingSchedule {
             return Ok(None);
         }
         let stored =
-            replica.point_read_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
+            replica.small_read_local(|rows| read::original_fingerprint_and_reply(rows, &self.namespace, &self.id))?;
         let key = replica.payload_keyring().key(&self.namespace).ok();
         Ok(stored
             .filter(|(fingerprint, _)| self.original_request.matches_fingerprint(*fingerprint, key.as_ref()))
@@ -76,7 +81,7 @@ impl PendingSchedule {
 
 /// The requests of one call or stream. The requests for one partition share an item of the proposer's queue, and keep
 /// their order. `T` identifies where a result goes, such as an index in a batch.
-pub(super) struct BulkProposal<T>(Vec<(Commands, PartitionRequests<T>)>);
+pub(super) struct BulkProposal<T>(Vec<(EncodedCommands, PartitionRequests<T>)>);
 
 struct PartitionRequests<T> {
     replica: Replica,
@@ -97,7 +102,7 @@ impl<T> Default for BulkProposal<T> {
 
 impl<T> BulkProposal<T> {
     /// Adds a request for a partition that this node leads. The request must not need the checks and the encryption of
-    /// [`TriggerIntake`](node::admission::TriggerIntake).
+    /// [`NamespaceAdmission`](node::admission::NamespaceAdmission).
     pub(super) fn add(
         &mut self,
         replica: &Replica,
@@ -105,19 +110,19 @@ impl<T> BulkProposal<T> {
         reply_to: T,
     ) {
         original.adopt_rounded_fingerprint(replica, &mut command);
-        let command = Command { kind: Some(Kind::Schedule(command)) };
+        let command = Command { kind: Some(CommandKind::Schedule(command)) };
         let bytes_max = replica.proposer().bulk_bytes_max();
         // Append to the partition's last group. If that is full or missing, start a new one.
         let last_group = self.0.iter().rposition(|(_, group)| group.replica.number() == replica.number());
         let group_index =
             last_group.filter(|index| self.0[*index].0.try_push(&command, bytes_max)).unwrap_or_else(|| {
-                let mut commands = Commands::default();
+                let mut commands = EncodedCommands::default();
                 // The first command always fits.
                 commands.try_push(&command, bytes_max);
                 self.0.push((commands, PartitionRequests { replica: replica.clone(), requests: Vec::new() }));
                 self.0.len() - 1
             });
-        let Some(Kind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
+        let Some(CommandKind::Schedule(command)) = command.kind else { unreachable!("it was made above") };
         let (_, group) = &mut self.0[group_index];
         group.requests.push((
             reply_to,
@@ -127,7 +132,7 @@ impl<T> BulkProposal<T> {
 
     /// Queues all requests, so that they share log entries.
     pub(super) fn propose(self) -> Vec<QueuedSchedules<T>> {
-        let propose = |(commands, group): (Commands, PartitionRequests<T>)| QueuedSchedules {
+        let propose = |(commands, group): (EncodedCommands, PartitionRequests<T>)| QueuedSchedules {
             proposal: group.replica.proposer().propose_bulk(commands),
             group,
         };
@@ -141,7 +146,7 @@ impl<T> QueuedSchedules<T> {
         replica: &Replica,
         requests: impl Iterator<Item = (T, ValidatedSchedule)>,
     ) -> QueuedSchedules<T> {
-        let mut commands = Commands::default();
+        let mut commands = EncodedCommands::default();
         let mut group = PartitionRequests { replica: replica.clone(), requests: Vec::new() };
         for (reply_to, ValidatedSchedule { mut command, original_request: original }) in requests {
             original.adopt_rounded_fingerprint(replica, &mut command);
@@ -153,7 +158,7 @@ impl<T> QueuedSchedules<T> {
                     id: command.id.clone(),
                 },
             ));
-            commands.append(Commands::of(Kind::Schedule(command)));
+            commands.append(EncodedCommands::of(CommandKind::Schedule(command)));
         }
         QueuedSchedules { proposal: replica.proposer().propose_bulk(commands), group }
     }
@@ -164,7 +169,7 @@ impl<T> QueuedSchedules<T> {
         give_up: impl Future<Output = Error>,
         mut respond: impl FnMut(T, ScheduleResult),
     ) {
-        let QueuedSchedules { group: PartitionRequests { replica: partition, requests }, proposal } = self;
+        let QueuedSchedules { group: PartitionRequests { replica, requests }, proposal } = self;
         let replies = tokio::select! {
             biased;
             replies = async { proposal?.wait().await } => replies,
@@ -173,7 +178,7 @@ impl<T> QueuedSchedules<T> {
         match replies {
             Ok(replies) => {
                 for ((reply_to, pending), reply) in requests.into_iter().zip(replies) {
-                    respond(reply_to, pending.into_result(&partition, reply));
+                    respond(reply_to, pending.into_result(&replica, reply));
                 }
             }
             Err(error) => requests.into_iter().for_each(|(reply_to, _)| respond(reply_to, Err(error.clone()))),

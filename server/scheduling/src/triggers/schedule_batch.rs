@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use futures::future::join_all;
-use node::admission::TriggerIntake;
-use node::call::Call;
+use node::admission::NamespaceAdmission;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;
@@ -19,8 +19,8 @@ use tonic::Response;
 
 use super::TriggerHandler;
 use super::propose::{BulkProposal, ScheduleResult};
-use super::service::{timeout_error, with_generated_id};
-use crate::convert::{self, prefix_fields};
+use super::service::{timeout_error, with_generated_id_if_missing};
+use crate::convert::{self, prefix_invalid_field_paths};
 
 /// Items, each with its index in the batch.
 type IndexedItems = Vec<(usize, v1::ScheduleRequest)>;
@@ -45,9 +45,9 @@ impl TriggerHandler {
     pub(super) async fn schedule_batch(
         &self,
         message: v1::BatchScheduleRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::BatchScheduleResponse, Error> {
-        Violations::collect(|v| v.check_batch_size("items", message.items.len()))?;
+        Violations::run_checks(|v| v.check_batch_size("items", message.items.len()))?;
         let batch = self.route_items(message.items, call).await?;
         let results = self.schedule_routed(batch, call).await;
         self.node.fitness().fail_batch_if_unfit(results.iter().map(|result| match result {
@@ -61,15 +61,15 @@ impl TriggerHandler {
     }
 
     /// Sorts the items into groups, without proposing any.
-    async fn route_items(&self, items: Vec<v1::ScheduleRequest>, call: Call) -> Result<RoutedBatch, Error> {
+    async fn route_items(&self, items: Vec<v1::ScheduleRequest>, call: CallContext) -> Result<RoutedBatch, Error> {
         // An API key that is restricted to topic patterns may create only a limited number of topics.
-        let denied = DeniedTopics::claim_topics(&self.node, call, &items).await?;
+        let denied = DeniedTopics::claim_topics_for_api_key(&self.node, call, &items).await?;
         let has_links = items.iter().any(v1::ScheduleRequest::has_links);
         let mut batch = RoutedBatch { results: vec![None; items.len()], ..RoutedBatch::default() };
         // All items of a partition take the same route, even if its leader changes meanwhile.
         let mut routes = BTreeMap::new();
         for (index, item) in items.into_iter().enumerate() {
-            let mut item = with_generated_id(item);
+            let mut item = with_generated_id_if_missing(item);
             call.fill_traceparent(&mut item.traceparent);
             let (namespace, partition) = self.namespace_and_partition(&item);
             let number = partition.number();
@@ -87,13 +87,19 @@ impl TriggerHandler {
                     items.push((index, item));
                 }
                 Ok(replica)
-                    if TriggerIntake::needs_no_encryption_or_checks(&self.node, replica, namespace, &item.topic) =>
+                    if NamespaceAdmission::needs_no_encryption_or_checks(
+                        &self.node,
+                        replica,
+                        namespace,
+                        &item.topic,
+                    ) =>
                 {
                     // The field prefix is empty here, and is added only if there is an error.
                     match convert::validate_schedule(item, self.node.time_zones(), "") {
                         Ok(validated) => batch.bulk.add(replica, validated, index),
                         Err(error) => {
-                            batch.results[index] = item_result(Err(prefix_fields(&format!("items[{index}]."), error)))
+                            batch.results[index] =
+                                item_result(Err(prefix_invalid_field_paths(&format!("items[{index}]."), error)))
                         }
                     }
                 }
@@ -108,7 +114,7 @@ impl TriggerHandler {
     }
 
     /// Schedules all groups concurrently, and returns the result of each item.
-    async fn schedule_routed(&self, batch: RoutedBatch, call: Call) -> Vec<Option<ItemResult>> {
+    async fn schedule_routed(&self, batch: RoutedBatch, call: CallContext) -> Vec<Option<ItemResult>> {
         let RoutedBatch { mut results, bulk, single, ordered, remote } = batch;
         let queued = bulk.propose();
         // Await the groups in sequence. All are already in flight, and this avoids a wake-up for each of them.
@@ -148,7 +154,7 @@ impl TriggerHandler {
         &self,
         leader: &str,
         items: Vec<v1::ScheduleRequest>,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::BatchScheduleResponse, Error> {
         // A node that fails loses all its partitions, so watching the leadership of one of them is enough.
         let (_, partition) = self.namespace_and_partition(&items[0]);
@@ -159,7 +165,7 @@ impl TriggerHandler {
             let response = client.batch_schedule(call.forwarded_request(v1::BatchScheduleRequest { items })).await;
             response.map(Response::into_inner).map_err(node::cluster::forward::error_from_status)
         };
-        self.node.fitness().await_leader_response(partition, forward).await
+        self.node.fitness().await_unless_leader_lost(partition, forward).await
     }
 }
 

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use node::admission::TriggerIntake;
+use node::admission::NamespaceAdmission;
 use node::error::Error;
 use node::partition::Replica;
 use node::replica::routing::hash_tag;
@@ -43,18 +43,18 @@ impl OrderedResults {
 
     /// Fails an item if an earlier one of its tag has failed, and returns whether it may go on. A retry of an
     /// accepted item goes on, because it only gets its first response.
-    fn proceed_or_fail(&mut self, partition: &Replica, index: usize, command: &Schedule) -> bool {
+    fn proceed_or_fail(&mut self, replica: &Replica, index: usize, command: &Schedule) -> bool {
         if self.first_failure_by_tag.is_empty() {
             return true;
         }
         let is_retry = || {
             let Schedule { namespace, id, fingerprint, .. } = command;
             let find =
-                |rows: &dyn Read| read::has_fingerprint(rows, namespace, id, *fingerprint, partition.current_time());
+                |rows: &dyn Read| read::has_fingerprint(rows, namespace, id, *fingerprint, replica.current_time());
             // With these two policies, an existing trigger stays unchanged. The fingerprint is the hash of a request's
             // content.
             matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
-                && partition.point_read_local(find).unwrap_or(false)
+                && replica.small_read_local(find).unwrap_or(false)
         };
         let failure = self
             .first_failure_by_tag
@@ -69,7 +69,7 @@ impl TriggerHandler {
     /// Schedules items in a partition that this node leads. Returns the result for each index in the batch.
     pub(super) async fn schedule_in_order(
         &self,
-        partition: Replica,
+        replica: Replica,
         items: Vec<(usize, v1::ScheduleRequest)>,
     ) -> Vec<(usize, ScheduleResult)> {
         let mut results = OrderedResults::default();
@@ -78,7 +78,7 @@ impl TriggerHandler {
             let error_field_prefix = format!("items[{index}].");
             match convert::validate_schedule(item, self.node.time_zones(), &error_field_prefix) {
                 Ok(mut validated) => {
-                    match self.check_and_encrypt(&partition, &mut validated.command, &error_field_prefix).await {
+                    match self.check_and_encrypt(&replica, &mut validated.command, &error_field_prefix).await {
                         Ok(()) => remaining.push((index, validated)),
                         Err(error) => results.record_failure(index, namespace_and_tag(&validated.command), error),
                     }
@@ -88,12 +88,12 @@ impl TriggerHandler {
         }
         let mut count_max = remaining.len();
         loop {
-            remaining.retain(|(index, item)| results.proceed_or_fail(&partition, *index, &item.command));
+            remaining.retain(|(index, item)| results.proceed_or_fail(&replica, *index, &item.command));
             let commands = self.commands_for_next_entry(&remaining, count_max);
             let Some(first) = commands.first() else { return results.by_index };
             let count = commands.len();
             let admit = async {
-                TriggerIntake::for_namespace(&self.node, &partition, &first.namespace)
+                NamespaceAdmission::for_namespace(&self.node, &replica, &first.namespace)
                     .await?
                     .reserve_quota_for_schedules(&commands)
                     .await
@@ -106,7 +106,7 @@ impl TriggerHandler {
                         results.record_failure(index, namespace_and_tag(&item.command), error.clone())
                     });
                 }
-                Ok(_admission) => {
+                Ok(_quota_reservation) => {
                     let items =
                         remaining.drain(..count).map(|(index, item)| ((index, namespace_and_tag(&item.command)), item));
                     let respond = |(index, tag), result: ScheduleResult| match result {
@@ -114,7 +114,7 @@ impl TriggerHandler {
                         Err(error) => results.record_failure(index, tag, error),
                     };
                     // The future that never resolves means that this wait has no timeout of its own.
-                    QueuedSchedules::propose_in_one_entry(&partition, items)
+                    QueuedSchedules::propose_in_one_entry(&replica, items)
                         .await_results(std::future::pending(), respond)
                         .await;
                 }
@@ -124,13 +124,13 @@ impl TriggerHandler {
 
     async fn check_and_encrypt(
         &self,
-        partition: &Replica,
+        replica: &Replica,
         command: &mut Schedule,
         error_field_prefix: &str,
     ) -> Result<(), Error> {
         let namespace = command.namespace.clone();
-        let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
-        intake.check_schedule_topic(error_field_prefix, command).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, replica, &namespace).await?;
+        intake.check_schedule_topic_not_reserved(error_field_prefix, command).await?;
         intake.encrypt_schedule(command)
     }
 

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use futures::FutureExt;
-use node::admission::TriggerIntake;
-use node::call::Call;
+use node::admission::NamespaceAdmission;
+use node::call::CallContext;
 use node::error::Error;
-use node::ports::{BodyMeter, RetainedMessage};
+use node::ports::{BodyMeter, MessageBudgetCharge};
 use node::wire::status;
 use prost::Message;
 use proto::v1;
@@ -21,8 +21,8 @@ use tonic::{Request, Status};
 
 use super::TriggerHandler;
 use super::propose::{BulkProposal, ScheduleResult};
-use super::service::{timeout_error, with_generated_id};
-use crate::convert::{self, prefix_fields};
+use super::service::{timeout_error, with_generated_id_if_missing};
+use crate::convert::{self, prefix_invalid_field_paths};
 
 /// The maximum number of items in flight on one stream.
 const ITEMS_IN_FLIGHT_MAX: usize = 8_192;
@@ -36,7 +36,7 @@ struct ResponseSlot {
     sequence: u64,
     permit: ResponsePermit,
     /// Keeps the item counted against the node's memory limit for request bodies until it is answered.
-    _memory: Option<RetainedMessage>,
+    _memory: Option<MessageBudgetCharge>,
 }
 
 impl ResponseSlot {
@@ -48,7 +48,7 @@ impl ResponseSlot {
 
     /// Sends the response, with the prefix `item.` on the paths of invalid fields.
     fn send_with_item_path(self, result: ScheduleResult) {
-        self.send(result.map_err(|error| prefix_fields("item.", error)));
+        self.send(result.map_err(|error| prefix_invalid_field_paths("item.", error)));
     }
 }
 
@@ -68,7 +68,7 @@ impl TriggerHandler {
         &self,
         request: Request<MessageStream<v1::ScheduleStreamRequest>>,
     ) -> MessageStream<v1::ScheduleStreamResponse> {
-        let call = Call::for_stream_item(request.metadata(), self.node.config().call_timeout);
+        let call = CallContext::ignoring_caller_deadline(request.metadata(), self.node.config().call_timeout);
         let caller = Caller::from_extensions(request.extensions());
         let mut audit_tally = rpc::RequestAudit::from_extensions(request.extensions()).into_stream_totals();
         let meter = request.extensions().get::<BodyMeter>().cloned();
@@ -146,7 +146,7 @@ impl TriggerHandler {
         Box::pin(ReceiverStream::new(stream))
     }
 
-    async fn schedule_as_batch(&self, items: Vec<(ResponseSlot, v1::ScheduleRequest)>, call: Call) {
+    async fn schedule_as_batch(&self, items: Vec<(ResponseSlot, v1::ScheduleRequest)>, call: CallContext) {
         use v1::batch_schedule_result::Result as ItemResult;
         let (slots, items): (Vec<_>, _) = items.into_iter().unzip();
         let batch = self.schedule_batch(v1::BatchScheduleRequest { items }, call);
@@ -169,13 +169,13 @@ impl TriggerHandler {
         item: Option<v1::ScheduleRequest>,
         slot: ResponseSlot,
         caller: &Caller,
-        call: Call,
+        call: CallContext,
         arrivals: &mut ArrivedItems<'_>,
     ) {
-        let Some(message) = item.map(with_generated_id) else {
+        let Some(message) = item.map(with_generated_id_if_missing) else {
             return slot.send(Err(Error::invalid("item", "expected a request, got none")));
         };
-        if let Err(error) = caller.check_namespace(&message.namespace) {
+        if let Err(error) = caller.check_namespace_access(&message.namespace) {
             return slot.send(Err(error));
         }
         if message.has_links() || !arrivals.ordered.is_empty() {
@@ -189,7 +189,7 @@ impl TriggerHandler {
         }
         let (namespace, partition) = self.namespace_and_partition(&message);
         if let Some(partition) = &partition.replica_if_leader()
-            && TriggerIntake::needs_no_encryption_or_checks(&self.node, partition, namespace, &message.topic)
+            && NamespaceAdmission::needs_no_encryption_or_checks(&self.node, partition, namespace, &message.topic)
         {
             return match convert::validate_schedule(message, self.node.time_zones(), "") {
                 Ok(validated) => arrivals.bulk.add(partition, validated, slot),
@@ -199,7 +199,8 @@ impl TriggerHandler {
         let handler = self.clone();
         let in_flight = arrivals.single_calls_lock.clone().try_read_owned();
         tokio::spawn(async move {
-            let result = tokio::time::timeout(call.time_left(), handler.call_leader(message, call)).await;
+            let result =
+                tokio::time::timeout(call.time_left(), handler.handle_or_forward_to_leader(message, call)).await;
             drop(in_flight);
             slot.send_with_item_path(result.unwrap_or_else(|_| Err(timeout_error())));
         });

@@ -1,8 +1,8 @@
 //! SchedulerService: schedule, cancel, reschedule, run now, close children, get, and their batches.
 
 use futures::future::join_all;
-use node::admission::TriggerIntake;
-use node::call::Call;
+use node::admission::NamespaceAdmission;
+use node::call::CallContext;
 use node::error::{Error, unexpected_reply};
 use node::partition::{Partition, Replica};
 use node::peers::topic_allowance::DeniedTopics;
@@ -12,14 +12,14 @@ use proto::v1;
 use proto::v1::scheduler_service_server::SchedulerService;
 use rpc::auth::caller::Caller;
 use rpc::calls::{self, LeaderContext, LeaderHandler, MessageStream};
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::read;
-use scheduler::reply::{Outcome, Reply};
+use scheduler::reply::{Reply, TriggerStatus};
 use tonic::{Request, Response, Status};
 
 use super::TriggerHandler;
 use super::propose;
-use crate::convert::{self, prefix_fields};
+use crate::convert::{self, prefix_invalid_field_paths};
 
 #[tonic::async_trait]
 impl SchedulerService for TriggerHandler {
@@ -28,8 +28,8 @@ impl SchedulerService for TriggerHandler {
         request: Request<v1::BatchScheduleRequest>,
     ) -> Result<Response<v1::BatchScheduleResponse>, Status> {
         let caller = Caller::from_extensions(request.extensions());
-        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
-        request.get_ref().items.iter().try_for_each(|item| caller.check_schedule(item))?;
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace))?;
+        request.get_ref().items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
         calls::answer_unary_grpc(&self.node, "BatchSchedule", request, async |message, call| {
             self.schedule_batch(message, call.with_api_key_id(caller.key_id())).await
         })
@@ -41,7 +41,7 @@ impl SchedulerService for TriggerHandler {
         request: Request<v1::BatchCancelRequest>,
     ) -> Result<Response<v1::BatchCancelResponse>, Status> {
         let caller = Caller::from_extensions(request.extensions());
-        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace(&item.namespace))?;
+        request.get_ref().items.iter().try_for_each(|item| caller.check_namespace_access(&item.namespace))?;
         calls::answer_unary_grpc(&self.node, "BatchCancel", request, async |message, call| {
             self.cancel_batch(message, call).await
         })
@@ -52,7 +52,7 @@ impl SchedulerService for TriggerHandler {
         &self,
         request: Request<v1::WatchRequest>,
     ) -> Result<Response<MessageStream<v1::WatchResponse>>, Status> {
-        Caller::from_extensions(request.extensions()).check_namespace(&request.get_ref().namespace)?;
+        Caller::from_extensions(request.extensions()).check_namespace_access(&request.get_ref().namespace)?;
         Ok(Response::new(self.prepare_watch(request.into_inner())?.start_stream()))
     }
 }
@@ -68,10 +68,10 @@ impl TriggerHandler {
     ) -> Result<v1::ScheduleResponse, Error> {
         let mut validated = convert::validate_schedule(message, self.node.time_zones(), field_prefix)?;
         let namespace = validated.command.namespace.clone();
-        let intake = TriggerIntake::for_namespace(&self.node, partition, &namespace).await?;
-        intake.check_schedule_topic(field_prefix, &validated.command).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, partition, &namespace).await?;
+        intake.check_schedule_topic_not_reserved(field_prefix, &validated.command).await?;
         intake.encrypt_schedule(&mut validated.command)?;
-        let _admission = intake.reserve_quota_for_schedules(&[&validated.command]).await?;
+        let _quota_reservation = intake.reserve_quota_for_schedules(&[&validated.command]).await?;
         propose::schedule_one(partition, validated).await
     }
 
@@ -84,18 +84,19 @@ impl TriggerHandler {
     pub(super) async fn cancel_batch(
         &self,
         message: v1::BatchCancelRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::BatchCancelResponse, Error> {
-        Violations::collect(|v| v.check_batch_size("items", message.items.len()))?;
+        Violations::run_checks(|v| v.check_batch_size("items", message.items.len()))?;
         // Polled in order, so that all are queued before any is answered.
-        let items = message.items.into_iter().map(|item| self.call_leader(item, call));
+        let items = message.items.into_iter().map(|item| self.handle_or_forward_to_leader(item, call));
         let results = join_all(items).await.into_iter().enumerate().map(|(index, result)| {
             use v1::batch_cancel_result::Result as ItemResult;
             let item = match result {
                 Ok(ok) => ItemResult::Ok(ok),
-                Err(error) => {
-                    ItemResult::Error(status::to_status_message(prefix_fields(&format!("items[{index}]."), error)))
-                }
+                Err(error) => ItemResult::Error(status::to_status_message(prefix_invalid_field_paths(
+                    &format!("items[{index}]."),
+                    error,
+                ))),
             };
             v1::BatchCancelResult { result: Some(item) }
         });
@@ -115,7 +116,7 @@ impl LeaderHandler<v1::ScheduleRequest> for TriggerHandler {
         mut message: v1::ScheduleRequest,
     ) -> Result<v1::ScheduleResponse, Error> {
         // An API key that is restricted to topic patterns may create only a limited number of topics.
-        DeniedTopics::claim_topics(&self.node, leader.call, std::slice::from_ref(&message))
+        DeniedTopics::claim_topics_for_api_key(&self.node, leader.call, std::slice::from_ref(&message))
             .await?
             .reject_if_denied(leader.replica.number(), &message)?;
         leader.call.fill_traceparent(&mut message.traceparent);
@@ -130,7 +131,11 @@ impl LeaderHandler<v1::CancelRequest> for TriggerHandler {
         message: v1::CancelRequest,
     ) -> Result<v1::CancelResponse, Error> {
         // The empty text is the prefix of field names in errors.
-        match leader.replica.commit_scheduler_command(Kind::Cancel(convert::cancel_command(message, "")?)).await? {
+        match leader
+            .replica
+            .commit_scheduler_command(CommandKind::Cancel(convert::cancel_command(message, "")?))
+            .await?
+        {
             Reply::Ended(receipt) => {
                 Ok(v1::CancelResponse { receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)) })
             }
@@ -147,7 +152,7 @@ impl LeaderHandler<v1::RescheduleRequest> for TriggerHandler {
     ) -> Result<v1::RescheduleResponse, Error> {
         let command = convert::reschedule_command(message, self.node.time_zones())?;
         let local = command.local_time.clone();
-        match leader.replica.commit_scheduler_command(Kind::Reschedule(command)).await? {
+        match leader.replica.commit_scheduler_command(CommandKind::Reschedule(command)).await? {
             Reply::Moved(receipt) => Ok(v1::RescheduleResponse {
                 due: Some(wire::timestamp_to_proto(receipt.due)),
                 generation: receipt.generation.number(),
@@ -165,7 +170,7 @@ impl LeaderHandler<v1::RunNowRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::RunNowRequest,
     ) -> Result<v1::RunNowResponse, Error> {
-        match leader.replica.commit_scheduler_command(Kind::RunNow(convert::run_now_command(message)?)).await? {
+        match leader.replica.commit_scheduler_command(CommandKind::RunNow(convert::run_now_command(message)?)).await? {
             Reply::Moved(receipt) => Ok(v1::RunNowResponse {
                 generation: receipt.generation.number(),
                 receipt: Some(wire::receipt_to_proto(leader.replica.number(), &receipt)),
@@ -182,8 +187,8 @@ impl LeaderHandler<v1::CloseChildrenRequest> for TriggerHandler {
         message: v1::CloseChildrenRequest,
     ) -> Result<v1::CloseChildrenResponse, Error> {
         let command = convert::close_children_command(message)?;
-        match leader.replica.commit_scheduler_command(Kind::CloseChildren(command)).await? {
-            Reply::Closed(counts) => {
+        match leader.replica.commit_scheduler_command(CommandKind::CloseChildren(command)).await? {
+            Reply::ChildrenClosed(counts) => {
                 Ok(v1::CloseChildrenResponse { child_counts: counts.map(wire::child_counts_to_proto) })
             }
             other => Err(unexpected_reply("CloseChildren", other)),
@@ -197,11 +202,11 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::GetRequest,
     ) -> Result<v1::GetResponse, Error> {
-        Violations::collect(|v| v.check_trigger_id("id", &message.id))?;
+        Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let stored = leader
             .replica
-            .point_read_linearizable(|rows| {
-                read::get_at(rows, leader.namespace, &message.id, leader.replica.current_time())
+            .small_read_linearizable(|rows| {
+                read::get_if_retained_at(rows, leader.namespace, &message.id, leader.replica.current_time())
             })
             .await?;
         let view = stored.ok_or_else(|| Error::NoSuchTrigger {
@@ -215,7 +220,7 @@ impl LeaderHandler<v1::GetRequest> for TriggerHandler {
 
 /// Generates an id for a request without one, because the id determines the partition. A request that restarts a
 /// trigger, or has dependencies, a parent or a concurrency key, needs the caller's own id.
-pub(super) fn with_generated_id(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
+pub(super) fn with_generated_id_if_missing(mut message: v1::ScheduleRequest) -> v1::ScheduleRequest {
     if message.id.is_empty() && !message.restarts() && !message.has_links() {
         message.id = uuid::Uuid::now_v7().to_string();
     }
@@ -227,16 +232,16 @@ pub(super) fn timeout_error() -> Error {
 }
 
 /// Converts public states to the states of the core.
-pub(crate) fn parse_states(v: &mut Violations, field: &str, states: &[i32]) -> Vec<Outcome> {
+pub(crate) fn parse_states(v: &mut Violations, field: &str, states: &[i32]) -> Vec<TriggerStatus> {
     let mut outcomes = Vec::new();
     for (index, state) in states.iter().enumerate() {
         match v1::TriggerState::try_from(*state) {
-            Ok(v1::TriggerState::Scheduled) => outcomes.push(Outcome::Scheduled),
-            Ok(v1::TriggerState::Fired) => outcomes.extend([Outcome::Fired, Outcome::Retrying]),
-            Ok(v1::TriggerState::Completed) => outcomes.push(Outcome::Completed),
-            Ok(v1::TriggerState::DeadLettered) => outcomes.push(Outcome::DeadLettered),
-            Ok(v1::TriggerState::Cancelled) => outcomes.push(Outcome::Cancelled),
-            Ok(v1::TriggerState::Aborted) => outcomes.push(Outcome::Aborted),
+            Ok(v1::TriggerState::Scheduled) => outcomes.push(TriggerStatus::Scheduled),
+            Ok(v1::TriggerState::Fired) => outcomes.extend([TriggerStatus::Fired, TriggerStatus::Retrying]),
+            Ok(v1::TriggerState::Completed) => outcomes.push(TriggerStatus::Completed),
+            Ok(v1::TriggerState::DeadLettered) => outcomes.push(TriggerStatus::DeadLettered),
+            Ok(v1::TriggerState::Cancelled) => outcomes.push(TriggerStatus::Cancelled),
+            Ok(v1::TriggerState::Aborted) => outcomes.push(TriggerStatus::Aborted),
             Ok(v1::TriggerState::Unspecified) | Err(_) => {
                 v.push(&format!("{field}[{index}]"), format!("expected a value of TriggerState, got {state}"));
             }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Replica;
@@ -20,11 +20,15 @@ use super::list_by_time::{ListSelection, SCANNED_ROWS_MAX};
 const GROUPS_MAX: usize = 100;
 
 impl TriggerHandler {
-    pub(super) async fn count_matches(&self, selection: ListSelection, call: Call) -> Result<v1::ListTotal, Error> {
+    pub(super) async fn count_matches(
+        &self,
+        selection: ListSelection,
+        call: CallContext,
+    ) -> Result<v1::ListTotal, Error> {
         Ok(sum_totals(
             self.node
                 .query_all_partitions(
-                    &TotalQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
+                    &MatchingTriggerCountQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
                     call,
                 )
                 .await?,
@@ -34,12 +38,12 @@ impl TriggerHandler {
     pub(super) async fn summarize_dead_letters(
         &self,
         selection: ListSelection,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::SummarizeDeadLettersResponse, Error> {
         let parts = self
             .node
             .query_all_partitions(
-                &ErrorGroupsQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
+                &DeadLettersByErrorQuery { selection, scanned_rows_max: self.scan_limit_per_partition() },
                 call,
             )
             .await?;
@@ -88,14 +92,14 @@ fn merge_group(groups: &mut ErrorGroups, addition: v1::ErrorGroup) {
 
 /// Asks for the number of a partition's triggers that match.
 #[derive(Message)]
-pub(super) struct TotalQuery {
+pub(super) struct MatchingTriggerCountQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
     #[prost(uint64, tag = "2")]
     scanned_rows_max: u64,
 }
 
-impl Query for TotalQuery {
+impl Query for MatchingTriggerCountQuery {
     const NAME: &'static str = "triggers.total";
     // The pages of the list are read on the leader, and a lagging follower's count could disagree with them.
     const LEADER_ONLY: bool = true;
@@ -105,7 +109,7 @@ impl Query for TotalQuery {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
         // The wheel has already counted each lane's triggers that are not due yet. The snapshot has the rows at the
         // same log index.
-        let (not_due, _, snapshot) = replica.with_wheel(|wheel| wheel.pending_by_lane()).await?;
+        let (not_due, _, snapshot) = replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica
             .read_snapshot(&snapshot, |rows| read::count_matches(rows, &query, not_due, self.scanned_rows_max as usize))
@@ -115,14 +119,14 @@ impl Query for TotalQuery {
 
 /// Asks for a partition's matching dead letters, counted by topic and error.
 #[derive(Message)]
-pub(super) struct ErrorGroupsQuery {
+pub(super) struct DeadLettersByErrorQuery {
     #[prost(message, required, tag = "1")]
     selection: ListSelection,
     #[prost(uint64, tag = "2")]
     scanned_rows_max: u64,
 }
 
-impl Query for ErrorGroupsQuery {
+impl Query for DeadLettersByErrorQuery {
     const NAME: &'static str = "dead-letters.errors";
     const LEADER_ONLY: bool = true;
     type Response = v1::SummarizeDeadLettersResponse;

@@ -1,12 +1,12 @@
 //! Transact: atomically changes several triggers whose ids have the same `{tag}`, and so are in one partition.
 
-use node::admission::TriggerIntake;
+use node::admission::NamespaceAdmission;
 use node::error::{Error, unexpected_reply};
 use node::wire;
 use proto::v1;
 use proto::v1::operation_result::Result as OperationResponse;
 use rpc::calls::{LeaderContext, LeaderHandler};
-use scheduler::command::{Change, Kind, LocalTime, Operation, Transact};
+use scheduler::command::{CommandKind, LocalTime, Operation, Transact, TransactChange};
 use scheduler::reply::Reply;
 
 use super::{TriggerHandler, propose};
@@ -40,12 +40,12 @@ impl TriggerHandler {
         leader: LeaderContext<'_>,
         mut command: Transact,
     ) -> Result<v1::TransactResponse, Error> {
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         let mut schedules = Vec::new();
         for (index, operation) in command.operations.iter_mut().enumerate() {
-            if let Some(Change::Schedule(schedule)) = &mut operation.change {
+            if let Some(TransactChange::Schedule(schedule)) = &mut operation.change {
                 // Rejects a reserved topic, unless the request may be a retry.
-                intake.check_schedule_topic(&format!("operations[{index}].schedule."), schedule).await?;
+                intake.check_schedule_topic_not_reserved(&format!("operations[{index}].schedule."), schedule).await?;
                 // As with a conditional request, only the state machine can detect the retry of a transaction.
                 intake.encrypt_conditional_schedule(schedule)?;
                 schedules.push(&*schedule);
@@ -53,7 +53,7 @@ impl TriggerHandler {
         }
         let _quota_reservation = intake.reserve_quota_for_transaction(&schedules, &command.request_id).await?;
         let pending: Vec<PendingOperation> = command.operations.iter().filter_map(PendingOperation::of).collect();
-        match leader.replica.commit_scheduler_command(Kind::Transact(command)).await? {
+        match leader.replica.commit_scheduler_command(CommandKind::Transact(command)).await? {
             Reply::Transacted { replies, replayed } => {
                 let results = pending.into_iter().zip(replies).map(|(pending, reply)| pending.result(leader, reply));
                 Ok(v1::TransactResponse { results: results.collect::<Result<_, _>>()?, replayed })
@@ -74,37 +74,36 @@ enum PendingOperation {
 impl PendingOperation {
     fn of(operation: &Operation) -> Option<PendingOperation> {
         Some(match operation.change.as_ref()? {
-            Change::Schedule(command) => PendingOperation::Schedule { id: command.id.clone() },
-            Change::Cancel(_) => PendingOperation::Cancel,
-            Change::Reschedule(command) => PendingOperation::Reschedule { local: command.local_time.clone() },
-            Change::RunNow(_) => PendingOperation::RunNow,
+            TransactChange::Schedule(command) => PendingOperation::Schedule { id: command.id.clone() },
+            TransactChange::Cancel(_) => PendingOperation::Cancel,
+            TransactChange::Reschedule(command) => PendingOperation::Reschedule { local: command.local_time.clone() },
+            TransactChange::RunNow(_) => PendingOperation::RunNow,
         })
     }
 
     fn result(self, leader: LeaderContext<'_>, reply: Reply) -> Result<v1::OperationResult, Error> {
         let partition = leader.replica.number();
-        let response =
-            match (self, reply) {
-                (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(
-                    propose::response_with_state(leader.replica, leader.namespace.to_owned(), id, reply)?,
-                ),
-                (PendingOperation::Cancel, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
-                    receipt: Some(wire::receipt_to_proto(partition, &receipt)),
-                }),
-                (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
-                    OperationResponse::Reschedule(v1::RescheduleResponse {
-                        due: Some(wire::timestamp_to_proto(receipt.due)),
-                        generation: receipt.generation.number(),
-                        receipt: Some(wire::receipt_to_proto(partition, &receipt)),
-                        local_time: local.map(wire::local_time_to_proto),
-                    })
-                }
-                (PendingOperation::RunNow, Reply::Moved(receipt)) => OperationResponse::RunNow(v1::RunNowResponse {
+        let response = match (self, reply) {
+            (PendingOperation::Schedule { id }, reply) => OperationResponse::Schedule(
+                propose::schedule_response_with_state(leader.replica, leader.namespace.to_owned(), id, reply)?,
+            ),
+            (PendingOperation::Cancel, Reply::Ended(receipt)) => OperationResponse::Cancel(v1::CancelResponse {
+                receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+            }),
+            (PendingOperation::Reschedule { local }, Reply::Moved(receipt)) => {
+                OperationResponse::Reschedule(v1::RescheduleResponse {
+                    due: Some(wire::timestamp_to_proto(receipt.due)),
                     generation: receipt.generation.number(),
                     receipt: Some(wire::receipt_to_proto(partition, &receipt)),
-                }),
-                (_, other) => return Err(unexpected_reply("an operation", other)),
-            };
+                    local_time: local.map(wire::local_time_to_proto),
+                })
+            }
+            (PendingOperation::RunNow, Reply::Moved(receipt)) => OperationResponse::RunNow(v1::RunNowResponse {
+                generation: receipt.generation.number(),
+                receipt: Some(wire::receipt_to_proto(partition, &receipt)),
+            }),
+            (_, other) => return Err(unexpected_reply("an operation", other)),
+        };
         Ok(v1::OperationResult { result: Some(response) })
     }
 }

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::Partition;
 use node::validate::Violations;
-use node::wire::{self, MillisRange};
+use node::wire::{self, DurationBoundsMs};
 use proto::v1::{self, TriggerState};
 use rpc::calls::{LeaderContext, LeaderHandler};
 use tokio::time::Instant;
@@ -19,8 +19,13 @@ const WAIT_MS_MAX: u64 = 60_000;
 impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
     /// Also limits the open waits, and ends them at a change of leader or a shutdown. The node that forwards a wait
     /// does this too, because a leader that hangs would not.
-    async fn call_leader(&self, message: v1::WaitRequest, call: Call) -> Result<v1::WaitResponse, Error> {
-        let namespace = Violations::collect(|v| v.check_namespace("namespace", message.namespace.clone()))?;
+    async fn handle_or_forward_to_leader(
+        &self,
+        message: v1::WaitRequest,
+        call: CallContext,
+    ) -> Result<v1::WaitResponse, Error> {
+        let namespace =
+            Violations::run_checks(|v| v.check_namespace_or_default("namespace", message.namespace.clone()))?;
         let overloaded = |_| Error::Overloaded { what: "the list of open waits", retry_after: Duration::from_secs(1) };
         let _permit = self.wait_permits.try_acquire().map_err(overloaded)?;
         let partition = self.node.partition_of(&namespace, &message.id);
@@ -49,9 +54,9 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         leader: LeaderContext<'_>,
         message: v1::WaitRequest,
     ) -> Result<v1::WaitResponse, Error> {
-        let wait = Violations::collect(|v| {
+        let wait = Violations::run_checks(|v| {
             v.check_trigger_id("id", &message.id);
-            message.wait.map(|wait| wire::delay_from_proto(v, "wait", &wait, MillisRange(0, WAIT_MS_MAX)))
+            message.wait.map(|wait| wire::delay_from_proto(v, "wait", &wait, DurationBoundsMs(0, WAIT_MS_MAX)))
         })?;
         let wait = Duration::from_millis(wait.map_or(WAIT_MS_DEFAULT, |wait| wait.as_millis()));
         // Leave time for the last read, and for the way back through a forwarding node.
@@ -59,7 +64,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
         // Register before the first read, so that no change falls between the two.
         let mut watcher = leader.replica.published_state().trigger_watchers().watch(leader.namespace, &message.id);
         // The leader delays executors' successes to batch them. Propose them now, because one may end this trigger.
-        leader.replica.proposer().rounds().end_deferral();
+        leader.replica.proposer().rounds().release_deferred_successes();
         loop {
             let get = v1::GetRequest { id: message.id.clone(), ..Default::default() };
             let trigger = LeaderHandler::<v1::GetRequest>::handle_on_leader(self, leader, get).await?.trigger;
@@ -78,7 +83,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
 
 /// Resolves when a later term has begun, or when this node has stopped leading.
 async fn wait_for_term_end(partition: &Partition) {
-    let mut leadership = partition.raft_group().leadership();
+    let mut leadership = partition.raft_group().watch_leadership();
     let (term, we_led) = {
         let initial = leadership.borrow();
         (initial.term, initial.we_lead)

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::Error;
 use node::partition::Partition;
@@ -28,7 +28,8 @@ use tonic::Status;
 use super::TriggerHandler;
 use super::list::filter_to_query;
 use super::watch_reads::{
-    ChangedIds, ChangesQuery, ListPageQuery, RETAIN_CHANGES_FOR, RetainChangesQuery, TriggersByIdQuery, WatchSelection,
+    ChangedIds, CheckAndRetainChangesQuery, ListPageQuery, RETAIN_CHANGES_FOR, TriggersByIdQuery, WaitForChangesQuery,
+    WatchSelection,
 };
 
 pub use super::watch_reads::WatchPosition;
@@ -49,7 +50,7 @@ impl TriggerHandler {
     /// Validates a watch request.
     pub(crate) fn prepare_watch(&self, message: v1::WatchRequest) -> Result<PreparedWatch, Error> {
         let mut v = Violations::new();
-        let namespace = v.check_namespace("namespace", message.namespace);
+        let namespace = v.check_namespace_or_default("namespace", message.namespace);
         if !message.id.is_empty() {
             v.check_trigger_id("id", &message.id);
         }
@@ -57,7 +58,7 @@ impl TriggerHandler {
         let namespace = filter_to_query(&mut v, namespace, filter.clone()).namespace;
         let positions = parse_cursor(&message.cursor);
         v.require(positions.is_some(), "cursor", || "expected the cursor of an earlier event".into());
-        v.finish(())?;
+        v.into_result(())?;
         let is_resumed = !message.cursor.is_empty();
         let id = Some(message.id).filter(|id| !id.is_empty());
         let partitions: Vec<Partition> = match &id {
@@ -68,7 +69,7 @@ impl TriggerHandler {
         let may_be_stale = |(number, position): (&u32, &WatchPosition)| {
             let has_all_changes = |partition: &Partition| {
                 partition
-                    .complete_replica()
+                    .usable_replica()
                     .is_some_and(|replica| replica.published_state().has_changes_after(position.index))
             };
             self.node.partition(*number).is_ok_and(|partition| !has_all_changes(partition))
@@ -107,9 +108,9 @@ impl PreparedWatch {
         let mut queries = Vec::new();
         for partition in &self.partitions {
             let Some(position) = self.positions.get(&partition.number()) else { continue };
-            let query = RetainChangesQuery { after_index: Some(position.index), should_retain: false };
+            let query = CheckAndRetainChangesQuery { after_index: Some(position.index), should_retain: false };
             queries.push(async move {
-                node.query_partition(partition, &query, Call::with_timeout(RETAIN_QUERY_TIMEOUT)).await
+                node.query_partition(partition, &query, CallContext::with_timeout(RETAIN_QUERY_TIMEOUT)).await
             });
         }
         let responses = join_all(queries).await;
@@ -195,11 +196,11 @@ impl RunningWatch {
         let position = match resumed_at {
             Some(position) => position,
             None => {
-                let query = RetainChangesQuery {
+                let query = CheckAndRetainChangesQuery {
                     after_index: None,
-                    should_retain: self.selection.id.is_none() && partition.complete_replica().is_none(),
+                    should_retain: self.selection.id.is_none() && partition.usable_replica().is_none(),
                 };
-                self.node.query_partition(partition, &query, Call::with_timeout(READ_TIMEOUT)).await?.position
+                self.node.query_partition(partition, &query, CallContext::with_timeout(READ_TIMEOUT)).await?.position
             }
         };
         self.advance_to(partition, position);
@@ -258,15 +259,15 @@ impl RunningWatch {
     async fn retain_remote_changes(&self) {
         loop {
             let mut queries = Vec::new();
-            for partition in self.partitions.iter().filter(|partition| partition.complete_replica().is_none()) {
+            for partition in self.partitions.iter().filter(|partition| partition.usable_replica().is_none()) {
                 let Some(index) =
                     self.progress.lock().positions.get(&partition.number()).map(|position| position.index)
                 else {
                     continue;
                 };
-                let query = RetainChangesQuery { after_index: Some(index), should_retain: true };
+                let query = CheckAndRetainChangesQuery { after_index: Some(index), should_retain: true };
                 queries.push(async move {
-                    self.node.query_partition(partition, &query, Call::with_timeout(RETAIN_QUERY_TIMEOUT)).await
+                    self.node.query_partition(partition, &query, CallContext::with_timeout(RETAIN_QUERY_TIMEOUT)).await
                 });
             }
             // A failure matters only if the client is also slow, and then the watch ends with STALE_CURSOR.
@@ -296,7 +297,7 @@ async fn next_changes(
     selection: WatchSelection,
     after: WatchPosition,
 ) -> Result<(Partition, ChangedIds), Error> {
-    let query = ChangesQuery { selection, after, is_remote: partition.complete_replica().is_none() };
+    let query = WaitForChangesQuery { selection, after, is_remote: partition.usable_replica().is_none() };
     let changes = query_with_retry(&node, &partition, &query).await?;
     Ok((partition, changes))
 }
@@ -304,11 +305,11 @@ async fn next_changes(
 /// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
 /// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
 async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
-    let is_closed = || partition.local_replica().is_none() && !partition.raft_group().has_no_replica();
+    let is_local_replica_closed = || partition.local_replica().is_none() && !partition.raft_group().has_no_replica();
     loop {
-        match node.query_partition(partition, query, Call::with_timeout(READ_TIMEOUT)).await {
+        match node.query_partition(partition, query, CallContext::with_timeout(READ_TIMEOUT)).await {
             // Every member has a replica of partition 0, the settings replica.
-            Err(Error::NoQuorum { .. }) if !is_closed() && node.settings_replica().is_ok() => {}
+            Err(Error::NoQuorum { .. }) if !is_local_replica_closed() && node.settings_replica().is_ok() => {}
             response => return response,
         }
         tokio::time::sleep(RETRY_AFTER).await;

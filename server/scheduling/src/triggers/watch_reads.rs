@@ -65,7 +65,7 @@ pub(super) struct WatchSelection {
 
 /// Asks for a replica's position, and whether it has all changes after an index.
 #[derive(Message)]
-pub(super) struct RetainChangesQuery {
+pub(super) struct CheckAndRetainChangesQuery {
     /// A log index. If unset, the replica's applied index is used.
     #[prost(uint64, optional, tag = "1")]
     pub after_index: Option<u64>,
@@ -82,7 +82,7 @@ pub(super) struct RetainedChanges {
     pub has_all_changes: bool,
 }
 
-impl Query for RetainChangesQuery {
+impl Query for CheckAndRetainChangesQuery {
     const NAME: &'static str = "watch.keep";
     type Response = RetainedChanges;
 
@@ -164,7 +164,7 @@ impl Query for TriggersByIdQuery {
 
 /// Waits for entries after a position, and asks for the ids of the triggers that they may have changed.
 #[derive(Message)]
-pub(super) struct ChangesQuery {
+pub(super) struct WaitForChangesQuery {
     #[prost(message, required, tag = "1")]
     pub selection: WatchSelection,
     #[prost(message, required, tag = "2")]
@@ -182,7 +182,7 @@ pub(super) struct ChangedIds {
     pub position: WatchPosition,
 }
 
-impl Query for ChangesQuery {
+impl Query for WaitForChangesQuery {
     const NAME: &'static str = "watch.changes";
     type Response = ChangedIds;
 
@@ -233,7 +233,7 @@ impl<'a> SelectionReader<'a> {
 
     fn get(&self, id: &str) -> Result<Option<TriggerView>, Error> {
         let now = self.replica.time_for_expiry_checks();
-        self.replica.point_read_local(|rows| read::get_at(rows, &self.query.namespace, id, now))
+        self.replica.small_read_local(|rows| read::get_if_retained_at(rows, &self.query.namespace, id, now))
     }
 
     /// Returns the triggers that a command changed between two positions, or that fired between them.
@@ -299,11 +299,18 @@ impl<'a> SelectionReader<'a> {
             }
             for class in [Class::High, Class::Normal, Class::Low] {
                 let lane = topic.lane(class);
-                let due = Position::end_of(from);
+                let due = Position::last_possible_at(from);
                 let mut after = Some(released.get(&lane).map_or(due, |released| due.min(*released)));
                 while let Some(cursor) = after {
                     // `usize::MAX`: no limit on bytes.
-                    let page = read::due_rows(rows, lane, cursor, Position::end_of(to), ROWS_PER_READ, usize::MAX)?;
+                    let page = read::fired_unfinished_rows(
+                        rows,
+                        lane,
+                        cursor,
+                        Position::last_possible_at(to),
+                        ROWS_PER_READ,
+                        usize::MAX,
+                    )?;
                     ids.extend(page.rows.into_iter().map(|row| row.id));
                     after = page.next;
                 }

@@ -11,7 +11,7 @@ use node::error::Error;
 use node::leadership::canary;
 use node::leadership::dispatch::DispatchStatus;
 use node::partition::{Replica, backlog};
-use node::validate::RESERVED_PREFIX;
+use node::validate::INTERNAL_NAME_PREFIX;
 use proto::v1::Pause;
 use scheduler::command::TopicSettings;
 use scheduler::lane::{Class, LaneId, Position, TopicId};
@@ -80,7 +80,7 @@ pub(super) struct TopicEvidence {
     pub running: u64,
     /// The triggers that are due and have not been dispatched, and for how long the oldest has been due.
     #[prost(uint64, tag = "11")]
-    pub waiting: u64,
+    pub due_undispatched: u64,
     #[prost(uint64, tag = "12")]
     pub longest_wait_ms: u64,
     /// The blocked triggers that are due in the next 24 hours or before, and for how long the oldest has been due.
@@ -156,7 +156,8 @@ impl Query for EvidenceQuery {
 
     async fn run(&self, replica: &Replica) -> Result<PartitionEvidence, Error> {
         let now = replica.current_time().as_millis();
-        let (wheel_counts, topics, snapshot) = replica.with_wheel(|wheel| WheelCounts::of(wheel, now)).await?;
+        let (wheel_counts, topics, snapshot) =
+            replica.read_wheel_with_snapshot(|wheel| WheelCounts::of(wheel, now)).await?;
         let dispatch_state = backlog::dispatch_status(replica).await.ok_or_else(|| replica.not_leader_error())?;
         let mut evidence =
             replica.read_snapshot(&snapshot, |rows| self.read(rows, &topics, &wheel_counts, &dispatch_state, now))?;
@@ -164,12 +165,12 @@ impl Query for EvidenceQuery {
             let topic_evidence = evidence.get_mut(&(topic.namespace.clone(), topic.name.clone()));
             if let Some(topic_evidence) = topic_evidence.filter(|part| part.blocked > 0) {
                 topic_evidence.longest_blocked_ms =
-                    replica.longest_blocked(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
+                    replica.most_overdue_blocked_trigger(topic.id)?.map_or(0, |(past_due, _)| past_due.as_millis());
             }
         }
         Ok(PartitionEvidence {
             topics: evidence.into_values().collect(),
-            has_new_leader: dispatch_state.dispatcher.in_grace,
+            has_new_leader: dispatch_state.dispatcher.in_failover_grace,
         })
     }
 }
@@ -185,7 +186,8 @@ impl EvidenceQuery {
         now: u64,
     ) -> Result<BTreeMap<NamespacedTopic, TopicEvidence>, StoreError> {
         let is_wanted_namespace = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&&*self.namespace);
-        let is_internal = |topic: &Topic| canary::is_canary_topic(topic) || topic.name.starts_with(RESERVED_PREFIX);
+        let is_internal =
+            |topic: &Topic| canary::is_canary_topic(topic) || topic.name.starts_with(INTERNAL_NAME_PREFIX);
         let topics = topics
             .iter()
             .filter(|topic| is_wanted_namespace(&topic.namespace) && !topic.deleted && !is_internal(topic));
@@ -222,8 +224,10 @@ impl EvidenceQuery {
         add_executors(&mut evidence, dispatch_state);
         let served = delivery::topics_with_executor(dispatch_state);
         for ((namespace, name), topic_evidence) in &mut evidence {
-            topic_evidence.pause =
-                pause::effective_pause(&topic_evidence.settings, read::paused_namespace(rows, namespace, name)?);
+            topic_evidence.pause = pause::effective_pause(
+                &topic_evidence.settings,
+                read::namespace_whose_pause_applies(rows, namespace, name)?,
+            );
             topic_evidence.has_executor = served.contains(&(namespace.as_str(), name.as_str()));
             topic_evidence.namespace = namespace.clone();
             topic_evidence.name = name.clone();
@@ -235,7 +239,7 @@ impl EvidenceQuery {
 /// Adds the credit and the handlers of each executor to the topics that it subscribes to.
 fn add_executors(evidence: &mut BTreeMap<NamespacedTopic, TopicEvidence>, dispatch_state: &DispatchStatus) {
     for session in dispatch_state.dispatcher.sessions.iter().filter(|session| !session.draining) {
-        for (topic, handlers) in session.subscribed.iter().zip(&session.handlers) {
+        for (topic, handlers) in session.subscribed_topics.iter().zip(&session.handler_count_per_topic) {
             if let Some(topic_evidence) = evidence.get_mut(&(session.namespace.to_string(), topic.to_string())) {
                 *topic_evidence.credit_by_executor.entry(session.executor.to_string()).or_default() +=
                     session.credit + session.in_flight;
@@ -252,8 +256,11 @@ fn read_topic_evidence(
     dispatch_state: &DispatchStatus,
     now: u64,
 ) -> Result<TopicEvidence, StoreError> {
-    let mut evidence =
-        TopicEvidence { settings: topic.settings.clone(), settings_version: topic.version, ..TopicEvidence::default() };
+    let mut evidence = TopicEvidence {
+        settings: topic.settings.clone(),
+        settings_version: topic.settings_version,
+        ..TopicEvidence::default()
+    };
     for class in Class::ALL {
         let lane = topic.lane(class);
         let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
@@ -267,7 +274,7 @@ fn read_topic_evidence(
         } else if unfinished > 0 && class.is_deliverable() {
             evidence.lane_class_bits |= 1 << class as u32;
             let status = dispatch_state.dispatcher.lanes.iter().find(|status| status.lane == lane);
-            let in_flight = status.map_or(0, |status| status.dispatched as u64);
+            let in_flight = status.map_or(0, |status| status.dispatched_unfinished as u64);
             evidence.running += in_flight;
             // Without a status, the dispatcher has finished this work since the snapshot.
             let Some(status) = status.filter(|_| due > in_flight) else { continue };
@@ -277,7 +284,7 @@ fn read_topic_evidence(
             };
             let from = oldest.unwrap_or(now).min(now);
             evidence.cells.push(DueCell { from, to: now, certain_count: due - in_flight, possible_count: 0 });
-            evidence.waiting = evidence.waiting + due - in_flight;
+            evidence.due_undispatched = evidence.due_undispatched + due - in_flight;
             evidence.longest_wait_ms = evidence.longest_wait_ms.max(now - from);
         }
     }
@@ -299,12 +306,13 @@ fn oldest_waiting_due_from_rows(
     now: u64,
 ) -> Result<Option<u64>, StoreError> {
     /// Rows of ended triggers may precede it.
-    const ROWS: usize = 64;
-    let end = Position::end_of(Timestamp::from_millis(now));
+    const ROWS_READ_MAX: usize = 64;
+    let end = Position::last_possible_at(Timestamp::from_millis(now));
     // The rows that executors hold are usually the first. Otherwise the result is too late, never too early.
-    if in_flight < ROWS as u64
-        && let Some(row) =
-            read::due_rows(rows, lane, Position::MIN, end, ROWS, usize::MAX)?.rows.get(in_flight as usize)
+    if in_flight < ROWS_READ_MAX as u64
+        && let Some(row) = read::fired_unfinished_rows(rows, lane, Position::MIN, end, ROWS_READ_MAX, usize::MAX)?
+            .rows
+            .get(in_flight as usize)
     {
         return Ok(Some(row.position.due.as_millis()));
     }
@@ -338,7 +346,7 @@ fn narrow_cells(
     for (topic, cell) in coarse.into_iter().take(NARROWED_SLOTS_MAX) {
         let lanes = Class::ALL.into_iter().filter(|class| class.is_deliverable()).map(|class| topic.lane(class));
         let lanes: Vec<_> = lanes.filter(|lane| wheel_counts.not_due_in_lane(*lane) > 0).collect();
-        let end = Position::end_of(Timestamp::from_millis(cell.to));
+        let end = Position::last_possible_at(Timestamp::from_millis(cell.to));
         let first_due_from = |from: u64| -> Result<Option<u64>, StoreError> {
             let from = Position { due: Timestamp::from_millis(from), ..Position::MIN };
             let first_dues: Result<Vec<_>, _> = lanes.iter().map(|lane| first_due(rows, *lane, from, end)).collect();

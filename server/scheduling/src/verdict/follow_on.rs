@@ -14,7 +14,7 @@ use domain::triggers::{GIFT_SEND_TOPIC, PAYMENT_CONFIRM_TOPIC};
 use prost::Message;
 use scheduler::read::{self, ListQuery};
 use scheduler::record::Topic;
-use scheduler::reply::Outcome;
+use scheduler::reply::TriggerStatus;
 use scheduler::store::{Read, StoreError};
 use scheduler::time::Timestamp;
 
@@ -44,7 +44,7 @@ pub(super) fn estimate_triggers_per_gift(
     let query = ListQuery {
         namespace: topic.namespace.clone(),
         topic: Some(topic.name.clone()),
-        states: vec![Outcome::Scheduled, Outcome::Fired],
+        states: vec![TriggerStatus::Scheduled, TriggerStatus::Fired],
         due_from: Some(Timestamp::from_millis(fullest.from)),
         due_to: cells.iter().map(|cell| Timestamp::from_millis(cell.to + 1)).max(),
         limit: SAMPLED_GIFTS,
@@ -55,7 +55,8 @@ pub(super) fn estimate_triggers_per_gift(
     for view in sample {
         let Some(Ok(work)) = view.content.map(|trigger| SendWork::decode(trigger.payload)) else { continue };
         let Some(gift) = gift::get(rows, &topic.namespace, &work.gift)? else { continue };
-        let notification_topic = gift.sender().notification_channels().first().map_or("", |channel| channel.topic());
+        let notification_topic =
+            gift.sender().notification_channels().first().map_or("", |channel| channel.notification_topic());
         for name in [notification_topic, &gift.product().topic].into_iter().filter(|name| !name.is_empty()) {
             *triggers_per_gift.entry(name.to_owned()).or_default() += sample_weight;
         }

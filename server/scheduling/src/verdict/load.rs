@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use domain::series::{Overlap, Series};
+use domain::series::{OverlapPolicy, Series};
 use node::leadership::activity::RecentActivity;
 use node::leadership::targets;
 use prost::Message;
@@ -35,7 +35,7 @@ pub(super) struct ClusterLoad {
     pub loads: BTreeMap<NamespacedTopic, TopicLoad>,
     pub partition_count: usize,
     /// The partitions whose work or executors are unknown.
-    pub unknown_partitions: Vec<usize>,
+    pub partitions_lacking_evidence: Vec<usize>,
     pub is_activity_incomplete: bool,
 }
 
@@ -55,9 +55,9 @@ pub(super) struct TopicLoad {
     /// Its work is in several lanes, so that later work may overtake earlier work.
     pub has_several_lanes: bool,
     /// Sent gifts create some of its work.
-    pub has_work_from_gifts: bool,
+    pub has_gift_follow_on_work: bool,
     pub running: u64,
-    pub waiting: u64,
+    pub due_undispatched: u64,
     pub longest_wait_ms: u64,
     pub blocked: u64,
     pub longest_blocked_ms: u64,
@@ -77,15 +77,15 @@ pub(super) struct TopicLoad {
 /// Combines the evidence. `occurrences_of` returns the timestamps at which a series of a namespace runs in the next 24
 /// hours, or `None` if they cannot be calculated.
 pub(super) fn combine(
-    ClusterEvidence { now, by_partition: parts, recent_activity: mut recent, is_activity_incomplete: is_partial }: ClusterEvidence,
+    ClusterEvidence { now, by_partition, recent_activity: mut recent, is_activity_incomplete }: ClusterEvidence,
     default_target: Duration,
     mut occurrences_of: impl FnMut(&str, &Series) -> Option<Vec<u64>>,
 ) -> ClusterLoad {
-    let is_unknown = |number: &usize| parts[*number].as_ref().is_none_or(|part| part.has_new_leader);
-    let partitions = parts.len();
-    let unknown = (0..parts.len()).filter(is_unknown).collect();
+    let is_unknown = |number: &usize| by_partition[*number].as_ref().is_none_or(|part| part.has_new_leader);
+    let partitions = by_partition.len();
+    let unknown = (0..by_partition.len()).filter(is_unknown).collect();
     let mut topics = BTreeMap::<NamespacedTopic, Vec<TopicEvidence>>::new();
-    for part in parts.into_iter().flatten() {
+    for part in by_partition.into_iter().flatten() {
         for topic in part.topics {
             // An executor may be about to connect to a new leader.
             let topic = TopicEvidence { has_executor: topic.has_executor || part.has_new_leader, ..topic };
@@ -106,7 +106,7 @@ pub(super) fn combine(
         add_series(&mut load, series, &mut dates, now);
         merge_cells(&mut load.cells);
         load.lateness_target_ms = targets::lateness_target(&name.1, &load.settings, default_target).as_millis();
-        load.has_work_from_gifts = follow_on_topics.contains(&name);
+        load.has_gift_follow_on_work = follow_on_topics.contains(&name);
         load.recent_activity = recent.remove(&name).unwrap_or_default();
         loads.insert(name, load);
     }
@@ -114,8 +114,8 @@ pub(super) fn combine(
         now,
         loads,
         partition_count: partitions,
-        unknown_partitions: unknown,
-        is_activity_incomplete: is_partial,
+        partitions_lacking_evidence: unknown,
+        is_activity_incomplete,
     }
 }
 
@@ -158,7 +158,7 @@ fn sum_topic(parts: Vec<TopicEvidence>) -> (TopicLoad, Vec<SeriesGroup>) {
         load.pause = load.pause.or(part.pause);
         load.cells.append(&mut part.cells);
         load.running += part.running;
-        load.waiting += part.waiting;
+        load.due_undispatched += part.due_undispatched;
         load.longest_wait_ms = load.longest_wait_ms.max(part.longest_wait_ms);
         load.blocked += part.blocked;
         load.longest_blocked_ms = load.longest_blocked_ms.max(part.longest_blocked_ms);
@@ -201,7 +201,7 @@ fn add_series(
             cell.from = cell.from.min(at);
             cell.to = cell.to.max(at);
             // The overlap policy may skip any occurrence after the first.
-            if number > 0 && series.settings.overlap() != Overlap::Allow {
+            if number > 0 && series.settings.overlap() != OverlapPolicy::Allow {
                 cell.possible_count += count;
                 load.non_overlapping_series_triggers += count;
             } else {

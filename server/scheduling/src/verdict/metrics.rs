@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::metrics::gauges::MetricsPage;
@@ -54,12 +54,12 @@ impl NodeQuery for LatestVerdictQuery {
 pub(crate) fn metrics_refresh_task(node: &Node) -> impl Future<Output = ()> + use<> {
     let node = node.clone();
     let cache = Arc::new(VerdictCache::default());
-    node.queries().serve_node_query::<LatestVerdictQuery>(cache.clone());
+    node.queries().register_node_query::<LatestVerdictQuery>(cache.clone());
     async move {
         loop {
             cache.refresh_requested.notified().await;
             if let Ok(mut verdict) =
-                super::calculate_verdict(&node, EVERY_NAMESPACE, Call::with_timeout(REFRESH_PAUSE)).await
+                super::calculate_verdict(&node, EVERY_NAMESPACE, CallContext::with_timeout(REFRESH_PAUSE)).await
             {
                 verdict.problems.truncate(REPORTED_PROBLEMS_MAX);
                 // Doubts, the things that only may go wrong, are not exported.

@@ -39,7 +39,7 @@ mod text;
 use std::time::Duration;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use proto::v1;
 use rpc::calls::AnyNodeHandler;
@@ -58,7 +58,7 @@ const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
 pub(crate) fn register_queries(node: &Node) {
-    node.queries().serve::<EvidenceQuery>();
+    node.queries().register::<EvidenceQuery>();
 }
 
 impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
@@ -66,15 +66,15 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
         &self,
         namespace: &str,
         _: v1::GetVerdictRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::GetVerdictResponse, Error> {
         calculate_verdict(&self.node, namespace, call).await
     }
 }
 
 /// Returns the verdict on one namespace, or on all.
-async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v1::GetVerdictResponse, Error> {
-    let call = Call::with_timeout(PARTITION_TIMEOUT.min(call.time_left() / 2));
+async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> Result<v1::GetVerdictResponse, Error> {
+    let call = CallContext::with_timeout(PARTITION_TIMEOUT.min(call.time_left() / 2));
     let query = EvidenceQuery { namespace: namespace.to_owned() };
     let now = node.current_time().as_millis();
     let queries: Vec<_> =
@@ -97,13 +97,13 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: Call) -> Result<v
     let node = node.clone();
     let judge = move || {
         // Every node has the calendars, in its replica of partition 0.
-        let calendars = node.partitions()[0].local_replica();
+        let calendar_replica = node.partitions()[0].local_replica();
         let occurrences_of = |namespace: &str, series: &_| {
             let span = (now, now + LOOKAHEAD_MS);
             let read = |rows: &dyn Read| {
-                Ok(crate::series::upcoming::run_timestamps(rows, node.time_zones(), (namespace, series), span))
+                Ok(crate::series::upcoming::occurrence_timestamps(rows, node.time_zones(), (namespace, series), span))
             };
-            calendars.as_ref()?.read_local(read).ok()?
+            calendar_replica.as_ref()?.read_local(read).ok()?
         };
         model::judge(&load::combine(evidence, node.config().default_lateness_target, occurrences_of))
     };

@@ -24,7 +24,7 @@ use scheduler::time::Delay;
 
 use super::evidence::{DueCell, NamespacedTopic};
 use super::load::{ClusterLoad, TopicLoad};
-use super::queue::{self, Bottleneck, MissedTarget, TopicFlow, UNKNOWN_MS};
+use super::queue::{self, Bottleneck, MissedTarget, TopicFlow, UNKNOWN_AS_VERY_LONG_MS};
 use super::{LOOKAHEAD_MS, text};
 use crate::convert::timestamp_field_from_ms;
 
@@ -81,20 +81,20 @@ pub(super) fn judge(cluster: &ClusterLoad) -> GetVerdictResponse {
                 }
             }
             // The notifications of gifts only repeat the peak of the gifts.
-            if !topic.load.has_work_from_gifts {
+            if !topic.load.has_gift_follow_on_work {
                 let mut peaks = topic.find_peaks();
                 peaks.sort_by_key(|burst| Reverse(burst.count));
                 largest_peaks.extend(peaks.into_iter().take(PEAKS_OF_TOPIC_MAX).map(|burst| (burst, topic, group)));
             }
         }
     }
-    if !cluster.unknown_partitions.is_empty() || cluster.is_activity_incomplete {
+    if !cluster.partitions_lacking_evidence.is_empty() || cluster.is_activity_incomplete {
         let kind = Kind::Unavailable.into();
-        let count = cluster.unknown_partitions.len() as u64;
+        let count = cluster.partitions_lacking_evidence.len() as u64;
         verdict.doubts.push(Finding {
             kind,
             count,
-            text: text::describe_unavailable(&cluster.unknown_partitions),
+            text: text::describe_unavailable(&cluster.partitions_lacking_evidence),
             ..Finding::default()
         });
     }
@@ -209,7 +209,7 @@ impl<'a> TopicModel<'a> {
     }
 
     fn worst_case_run_ms(&self) -> f64 {
-        self.run_ms.map_or(UNKNOWN_MS, |ms| ms * MEASUREMENT_MARGIN)
+        self.run_ms.map_or(UNKNOWN_AS_VERY_LONG_MS, |ms| ms * MEASUREMENT_MARGIN)
     }
 
     /// Returns the topic's findings, each with `true` for a problem and `false` for a doubt. `executor_delay` is the
@@ -230,14 +230,15 @@ impl<'a> TopicModel<'a> {
         // A worker that polls counts as an executor between its polls, but its pause may exceed the lateness target.
         let is_between_polls =
             load.handlers_by_executor.is_empty() && load.running == 0 && load.lateness_target_ms < POLL_PAUSE_MS;
-        let is_connecting = self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.unknown_partitions.is_empty();
+        let is_connecting =
+            self.stop_reason() != Some(Kind::NoExecutor) && !self.cluster.partitions_lacking_evidence.is_empty();
         if expected_triggers > 0 && (load.partitions_without_executor > 0 || is_between_polls) && !is_connecting {
             findings.push((has_certain_work && load.partitions_with_executor == 0, about_all_work(Kind::NoExecutor)));
         }
         if let Some(finding) = self.certain_delay() {
             findings.push((true, finding));
         } else if self.stop_reason().is_none() && load.longest_wait_ms > load.lateness_target_ms {
-            findings.push((true, self.overdue_finding(Kind::Late, load.waiting, load.longest_wait_ms)));
+            findings.push((true, self.overdue_finding(Kind::Late, load.due_undispatched, load.longest_wait_ms)));
         } else if findings.is_empty() {
             findings.extend(self.possible_delay(executor_delay).map(|finding| (false, finding)));
         }
@@ -281,7 +282,10 @@ impl<'a> TopicModel<'a> {
             };
             let bottleneck =
                 Bottleneck { parallel_triggers: slots, ms_per_trigger: 1e3 / per_second / margin, run_ms: 0.0 };
-            Some((kind, queue::missed_at_best(&load.cells, bottleneck, self.cluster.now, load.lateness_target_ms)?))
+            Some((
+                kind,
+                queue::best_case_missed_target(&load.cells, bottleneck, self.cluster.now, load.lateness_target_ms)?,
+            ))
         });
         self.longest_delay(missed)
     }
@@ -292,7 +296,11 @@ impl<'a> TopicModel<'a> {
         let run_ms = self.worst_case_run_ms();
         let worst = |bottleneck, running| {
             // Only the triggers of a single lane leave the queue in due order.
-            queue::missed_at_worst(&[self.flow(bottleneck, running)], !load.has_several_lanes, self.cluster.now)[0]
+            queue::worst_case_missed_targets(
+                &[self.flow(bottleneck, running)],
+                !load.has_several_lanes,
+                self.cluster.now,
+            )[0]
         };
         let limit = |limit: u32| (limit > 0).then_some(f64::from(limit));
         // Busy nodes use less than the rate, because its shares move between the partitions.
@@ -322,7 +330,7 @@ impl<'a> TopicModel<'a> {
             Kind::ConcurrencyLimit => self.load.settings.concurrency_total.into(),
             _ => self.expected_rate.unwrap_or(0.0),
         };
-        let late_by = proto_duration(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_MS);
+        let late_by = proto_duration(missed.late_ms).filter(|_| missed.late_ms < UNKNOWN_AS_VERY_LONG_MS);
         Some(Finding {
             at: timestamp_field_from_ms(missed.first_due),
             late_by,
@@ -359,7 +367,7 @@ impl<'a> TopicModel<'a> {
             .speed_of_reached_limit()
             .or(self.expected_rate)
             .map_or(0.0, |expected_rate| expected_rate.min(fastest));
-        let ms_per_trigger_bounds = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_MS)];
+        let ms_per_trigger_bounds = [1e3 / fastest, (1e3 / slowest).min(UNKNOWN_AS_VERY_LONG_MS)];
         // The earliest and the latest time at which the work so far has been dispatched.
         let mut busy_until = [now as f64; 2];
         let mut peaks = Vec::<PeakEstimate>::new();
@@ -392,7 +400,7 @@ impl<'a> TopicModel<'a> {
     fn describe_peak(&self, peak: PeakEstimate, group: &[&TopicModel<'_>]) -> Peak {
         let PeakEstimate { start, count, dispatched_by: [earliest, latest] } = peak;
         let delay_ms = |other: &&TopicModel<'_>| {
-            let cost_ms = other.expected_rate.map_or(UNKNOWN_MS, |expected_rate| 1e3 / expected_rate);
+            let cost_ms = other.expected_rate.map_or(UNKNOWN_AS_VERY_LONG_MS, |expected_rate| 1e3 / expected_rate);
             let mut busy_until = 0.0;
             let mut during_ms = 0.0;
             for cell in &other.load.cells {
@@ -410,7 +418,7 @@ impl<'a> TopicModel<'a> {
             latest - earliest + group.iter().filter(|other| other.name != self.name).map(delay_ms).sum::<f64>();
         let allowed_ms = FINISH_UNCERTAINTY_ALLOWED_MS
             .max((earliest - start.max(self.cluster.now) as f64) * (MEASUREMENT_MARGIN - 1.0));
-        let is_incomplete = !self.cluster.unknown_partitions.is_empty() || self.load.has_uncounted_series;
+        let is_incomplete = !self.cluster.partitions_lacking_evidence.is_empty() || self.load.has_uncounted_series;
         let no_finish_reason = self.stop_reason().or(is_incomplete.then_some(Kind::Unavailable));
         let obstacle = no_finish_reason.or((uncertainty_ms > allowed_ms).then_some(Kind::UnknownSpeed));
         let limit = self.speed_limits.first().map(|(kind, _)| *kind);
@@ -470,7 +478,7 @@ fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarg
                 ..topic.flow(Bottleneck { parallel_triggers: unreserved, ms_per_trigger: 0.0, run_ms: 0.0 }, 0)
             };
         }
-        let cost_ms = topic.expected_rate.map_or(UNKNOWN_MS, |expected_rate| {
+        let cost_ms = topic.expected_rate.map_or(UNKNOWN_AS_VERY_LONG_MS, |expected_rate| {
             1e3 / expected_rate * MEASUREMENT_MARGIN * smallest_executor_handlers / unreserved
         });
         let run_ms = topic.worst_case_run_ms()
@@ -482,7 +490,11 @@ fn executor_delays(group: &[&TopicModel<'_>], now: u64) -> Vec<Option<MissedTarg
         if is_limited { TopicFlow { cells: &[], running: 0, unfinished_max: 0, ..flow } } else { flow }
     });
     // Triggers leave the queue in due order only if they are all in one lane.
-    queue::missed_at_worst(&flows.collect::<Vec<_>>(), matches!(group, [only] if !only.load.has_several_lanes), now)
+    queue::worst_case_missed_targets(
+        &flows.collect::<Vec<_>>(),
+        matches!(group, [only] if !only.load.has_several_lanes),
+        now,
+    )
 }
 
 fn proto_duration(ms: f64) -> Option<prost_types::Duration> {
@@ -527,7 +539,7 @@ mod tests {
             now: 0,
             loads,
             partition_count: 1,
-            unknown_partitions: Vec::new(),
+            partitions_lacking_evidence: Vec::new(),
             is_activity_incomplete: false,
         })
     }
@@ -636,7 +648,7 @@ mod tests {
     #[test]
     fn the_notifications_of_gifts_are_not_a_second_peak() {
         let gifts = load("gifts", Some((2.0, true)), [(60_000, 100)]);
-        let news = TopicLoad { has_work_from_gifts: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
+        let news = TopicLoad { has_gift_follow_on_work: true, ..load("news", Some((100.0, true)), [(60_000, 100)]) };
         let peaks = verdict([("gift.send", gifts), ("notify.sms", news)]).peaks;
         assert_eq!(peaks.iter().map(|peak| peak.finish).collect::<Vec<_>>(), [timestamp_field_from_ms(110_040)]);
     }

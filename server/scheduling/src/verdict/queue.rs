@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::evidence::DueCell;
 
 /// Stands for an unknown duration, which the worst case takes as very long. It is finite, so that sums stay comparable.
-pub(super) const UNKNOWN_MS: f64 = 1e12;
+pub(super) const UNKNOWN_AS_VERY_LONG_MS: f64 = 1e12;
 
 /// Work may overtake other work that was due this much earlier, because the partitions dispatch independently.
 const OVERTAKING_WINDOW_MS: f64 = 100.0;
@@ -51,7 +51,7 @@ impl MissedTarget {
 }
 
 /// Returns the work that misses the target even if only the certain work comes, at the most favourable times.
-pub(super) fn missed_at_best(
+pub(super) fn best_case_missed_target(
     cells: &[DueCell],
     bottleneck: Bottleneck,
     now: u64,
@@ -86,7 +86,11 @@ pub(super) struct TopicFlow<'a> {
 
 /// Returns, for each flow, the work that misses its target if all possible work comes at the least favourable times.
 /// Unless `is_in_order`, any trigger may be the last to leave the queue.
-pub(super) fn missed_at_worst(flows: &[TopicFlow<'_>], is_in_order: bool, now: u64) -> Vec<Option<MissedTarget>> {
+pub(super) fn worst_case_missed_targets(
+    flows: &[TopicFlow<'_>],
+    is_in_order: bool,
+    now: u64,
+) -> Vec<Option<MissedTarget>> {
     let mut missed = vec![None; flows.len()];
     let slots = flows.iter().map(|flow| flow.bottleneck.parallel_triggers).fold(f64::MAX, f64::min);
     if flows.iter().map(|flow| flow.unfinished_max).sum::<u64>() as f64 <= slots {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;
 use node::wire;
@@ -23,9 +23,9 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
         &self,
         _: &str,
         message: v1::ListLateRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListLateResponse, Error> {
-        Violations::collect(|violations| {
+        Violations::run_checks(|violations| {
             violations.require(message.limit <= LIMIT_MAX, "limit", || {
                 format!("expected 1 to {LIMIT_MAX}, or 0 for {LIMIT_DEFAULT}, got {}", message.limit)
             })
@@ -39,7 +39,7 @@ impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
         let remote_calls = members.iter().filter(|member| member.node != own_id).map(|member| async move {
             let request = v1::ListLateRequest { node: member.node, limit };
             let result =
-                tokio::time::timeout(NODE_TIMEOUT, self.node.forward_to(&member.endpoint, &request, call)).await;
+                tokio::time::timeout(NODE_TIMEOUT, self.node.forward_to(&member.client_endpoint, &request, call)).await;
             let timed_out = |_| Err(Error::OutcomeUnknown { reason: format!("no answer within {NODE_TIMEOUT:?}") });
             (member.node, result.unwrap_or_else(timed_out))
         });

@@ -9,7 +9,7 @@ mod status;
 
 use std::time::Duration;
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::wrong_state_error;
 use node::error::Error;
 use node::health::drain;
@@ -37,21 +37,24 @@ impl ClusterService for AdminHandler {
         for (field, address) in [("endpoint", &message.endpoint), ("peer_endpoint", &message.peer_endpoint)] {
             violations.require(is_host_and_port(address), field, || format!("expected HOST:PORT, got {address:?}"));
         }
-        violations.finish(())?;
-        let member =
-            raft::Member { node: message.node, endpoint: message.endpoint, peer_endpoint: message.peer_endpoint };
+        violations.into_result(())?;
+        let member = raft::Member {
+            node: message.node,
+            client_endpoint: message.endpoint,
+            peer_endpoint: message.peer_endpoint,
+        };
         self.check_candidate_and_update_addresses(&member).await?;
         if self.node.cluster().layout.replicas_per_partition().is_some() {
             self.run_membership_change(move |node| async move { node.raft().add_node_as_learner(member).await })
                 .await?;
-            self.node.cluster().layout.publish(self.node.raft()).await;
+            self.node.cluster().layout.save_and_broadcast_replica_count(self.node.raft()).await;
             // Create the missing replicas even if many triggers are due soon: lacking replicas is the greater risk.
             self.rebalance_until_done(v1::RebalanceRequest { repair_only: true, force: true, ..Default::default() })
                 .await?;
         } else {
             self.run_membership_change(move |node| async move { node.raft().add_node(member).await }).await?;
         }
-        let warnings = node::health::initial_members::outdated_list_warning(&self.node).into_iter().collect();
+        let warnings = node::health::initial_members::outdated_member_config_warning(&self.node).into_iter().collect();
         Ok(Response::new(v1::AddNodeResponse { partitions: self.partition_statuses().await, warnings }))
     }
 
@@ -64,7 +67,7 @@ impl ClusterService for AdminHandler {
         let has_replica_count = self.node.cluster().layout.replicas_per_partition().is_some();
         let is_last_voter = match has_replica_count {
             true => self.node.raft().members().len() == 1,
-            false => self.node.raft().status().iter().any(|group| report::voters(group) == [node]),
+            false => self.node.raft().group_statuses().iter().any(|group| report::voters(group) == [node]),
         };
         if is_last_voter {
             return Err(Error::invalid(
@@ -91,7 +94,7 @@ impl ClusterService for AdminHandler {
         request: Request<v1::DrainNodeRequest>,
     ) -> Result<Response<v1::DrainNodeResponse>, Status> {
         // A drain can be slow, so it gets the whole timeout of a membership change.
-        let call = Call::for_stream_item(request.metadata(), MEMBERSHIP_CHANGE_TIMEOUT);
+        let call = CallContext::ignoring_caller_deadline(request.metadata(), MEMBERSHIP_CHANGE_TIMEOUT);
         Ok(Response::new(self.drain_or_undrain(request.into_inner(), call).await?))
     }
 
@@ -109,7 +112,7 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         &self,
         _: &str,
         message: v1::AcceptClockRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::AcceptClockResponse, Error> {
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -156,7 +159,7 @@ pub(super) fn membership_change_error(partition: u32, error: raft::ChangeError) 
     use raft::ChangeError;
     match error {
         ChangeError::NotLeader { leader } => {
-            Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) }
+            Error::NotLeader { partition, leader: leader.map(|leader| leader.client_endpoint) }
         }
         ChangeError::Busy => Error::MembershipBusy { reason: "another membership change is in progress".into() },
         ChangeError::UnknownNode(node) => Error::UnknownNode { node },

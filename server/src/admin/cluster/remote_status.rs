@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::health::report::{self, Survey};
 use proto::admin::v1::{PartitionStatus, ReplicaHealth, StatusRequest};
 
 /// Asks the leaders of the other partitions, and returns the status of each partition that they lead. A leader that
 /// does not respond in time is left out.
-pub(super) async fn fetch_from_leaders(node: &Node, call: Call) -> Vec<PartitionStatus> {
+pub(super) async fn fetch_from_leaders(node: &Node, call: CallContext) -> Vec<PartitionStatus> {
     // Without a configured number of replicas, every node has every partition.
     if node.cluster().layout.replicas_per_partition().is_none() {
         return Vec::new();
@@ -18,7 +18,7 @@ pub(super) async fn fetch_from_leaders(node: &Node, call: Call) -> Vec<Partition
         node.raft().groups().iter().filter(|group| !group.has_usable_replica() && group.has_live_leader());
     let leaders: BTreeMap<u64, String> = remote_groups
         .filter_map(|group| group.status().leadership.leader)
-        .map(|leader| (leader.node, leader.endpoint))
+        .map(|leader| (leader.node, leader.client_endpoint))
         .collect();
     let leader_calls = leaders.iter().map(|(leader, endpoint)| async move {
         let status =

@@ -3,7 +3,7 @@
 //! A node may not know every field of a partition's status. It lists the missing ones in `unknown`, so that a caller
 //! does not take them for zeros. The **survey** is the set of health reports of all nodes.
 
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
 use node::error::Error;
 use node::health::alarms;
@@ -43,7 +43,12 @@ const DISPATCHER_FIELDS: &[&str] = &["in_flight", "oldest_overdue", "lateness"];
 const LEADER_REPORT_FIELDS: &[&str] = &["lag", "clock_hold"];
 
 impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
-    async fn handle_on_any_node(&self, _: &str, _: v1::StatusRequest, call: Call) -> Result<v1::StatusResponse, Error> {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        _: v1::StatusRequest,
+        call: CallContext,
+    ) -> Result<v1::StatusResponse, Error> {
         let own_id = self.node.raft().id();
         if call.is_forwarded() {
             // Another node needs the partitions that this one leads. It has its own survey.
@@ -53,7 +58,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         let ((partitions, survey), (executors, partitions_that_reported_executors), erased_data, ()) = tokio::join!(
             self.status_with_survey(call),
             executors::collect_from_leaders(&self.node),
-            scrub::erased_data_by_node(&self.node),
+            scrub::nodes_with_unscrubbed_data(&self.node),
             self.node.raft().refresh_is_removed()
         );
         if !self.node.is_member() {
@@ -65,7 +70,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
         let unreachable = report::unreachable_members(&self.node, &survey);
         let nodes = self.node.raft().members().into_iter().map(|member| v1::NodeStatus {
             node: member.node,
-            endpoint: member.endpoint,
+            endpoint: member.client_endpoint,
             peer_endpoint: member.peer_endpoint,
             reachable: !unreachable.contains(&member.node),
             // A drained node keeps running, but avoids leadership.
@@ -122,7 +127,7 @@ impl AnyNodeHandler<v1::StatusRequest> for AdminHandler {
 impl AdminHandler {
     pub(in crate::admin) async fn partition_statuses(&self) -> Vec<v1::PartitionStatus> {
         match self.node.cluster().layout.replicas_per_partition() {
-            Some(_) => self.status_with_survey(Call::with_timeout(report::LONG_SURVEY_TIMEOUT)).await.0,
+            Some(_) => self.status_with_survey(CallContext::with_timeout(report::LONG_SURVEY_TIMEOUT)).await.0,
             // Every node has every partition.
             None => self.local_status().await,
         }
@@ -150,7 +155,7 @@ impl AdminHandler {
     }
 
     /// Returns the status of the partitions with what the other nodes know, and the survey.
-    async fn status_with_survey(&self, call: Call) -> (Vec<v1::PartitionStatus>, Survey) {
+    async fn status_with_survey(&self, call: CallContext) -> (Vec<v1::PartitionStatus>, Survey) {
         let (mut partitions, survey, remote) = tokio::join!(
             self.local_status(),
             report::survey_all_nodes(&self.node, report::SHORT_SURVEY_TIMEOUT),
@@ -249,7 +254,7 @@ fn partition_status(
             counts: state.lateness.counts().into(),
         }),
         health: health_to_proto(&status.health).into(),
-        feature_level: partition.local_feature_level(),
+        feature_level: partition.local_replica_feature_level(),
         // `local_status` fills this in.
         pinned_to: 0,
         unknown: unknown.map(|field| (*field).to_owned()).collect(),

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
 use node::error::Error;
 use node::health::report::{LONG_SURVEY_TIMEOUT, SHORT_SURVEY_TIMEOUT};
@@ -39,7 +39,7 @@ const WAIT_MAX: Duration = Duration::from_secs(20);
 /// `Forecast`, with which the task avoids peaks of due work.
 pub(crate) fn background_task(node: &Node, calls: &[Arc<CallHandler>]) -> BoxFuture<'static, ()> {
     let control = Arc::new(ScrubControl::default());
-    node.queries().serve_node_query::<ScrubQuery>((node.downgrade(), control.clone()));
+    node.queries().register_node_query::<ScrubQuery>((node.downgrade(), control.clone()));
     schedule::run(node.clone(), control, peak::register_query_and_get_forecast(node, calls)).boxed()
 }
 
@@ -84,7 +84,7 @@ impl NodeQuery for ScrubQuery {
     async fn run(self, state: Arc<Self::State>, _: Partition) -> Result<ScrubReport, Error> {
         let (node, control) = &*state;
         let node = node.upgrade().ok_or(Error::ShuttingDown)?;
-        control.force_scrub(Timestamp::from_millis(self.force_until_ms));
+        control.force_scrub_up_to(Timestamp::from_millis(self.force_until_ms));
         let applied_indexes = node.applied_indexes();
         let pending = PendingScrubs::read(&node, self.required_indexes).await;
         let erased_at_ms = pending.oldest_erasure().map(Timestamp::as_millis);
@@ -140,7 +140,7 @@ fn nodes_with_erased_data(reports: Vec<(u64, ScrubReport)>, until: Timestamp) ->
 }
 
 /// Returns the nodes whose files may have erased data.
-pub(super) async fn erased_data_by_node(node: &Node) -> Vec<ErasedData> {
+pub(super) async fn nodes_with_unscrubbed_data(node: &Node) -> Vec<ErasedData> {
     nodes_with_erased_data(collect_reports(node, &ScrubQuery::default(), SHORT_SURVEY_TIMEOUT).await, Timestamp::MAX)
 }
 
@@ -171,12 +171,17 @@ pub(crate) async fn write_metric(page: &mut MetricsPage, node: &Node) {
 }
 
 impl AnyNodeHandler<ScrubRequest> for AdminHandler {
-    async fn handle_on_any_node(&self, _: &str, message: ScrubRequest, call: Call) -> Result<ScrubResponse, Error> {
+    async fn handle_on_any_node(
+        &self,
+        _: &str,
+        message: ScrubRequest,
+        call: CallContext,
+    ) -> Result<ScrubResponse, Error> {
         let mut violations = Violations::new();
         let requested_until = message
             .erased_until
             .map_or(Timestamp::MAX, |time| wire::timestamp_from_proto(&mut violations, "erased_until", &time));
-        violations.finish(())?;
+        violations.into_result(())?;
         if !self.node.is_member() {
             return Err(Error::NotMember);
         }

@@ -2,7 +2,7 @@
 
 use node::Node;
 use node::partition::Partition;
-use node::replica::machine::RaftRows;
+use node::replica::machine::StoreReadAdapter;
 use node::time::clock::system_time;
 use scheduler::read::erasure;
 use scheduler::time::Timestamp;
@@ -57,7 +57,7 @@ impl PendingScrubs {
         let group = partition.raft_group();
         // Check the applied index first. The rows that are read below are then at least that new.
         let is_behind = *group.watch_applied_index().borrow() < required_index;
-        let level = partition.local_feature_level();
+        let level = partition.local_replica_feature_level();
         let scrubbed = node.raft().scrub_progress(number)?;
         // Abandoned files, such as the log of a deleted replica, may have erased data too. Their times come from the
         // machine's clock, which may differ from the node's, so convert them by their age.
@@ -73,10 +73,12 @@ impl PendingScrubs {
             }));
             return Ok(());
         };
-        let rows = RaftRows(&store);
+        let rows = StoreReadAdapter(&store);
         let first_erasure_after =
             |index| erasure::first_time_after_index(&rows, index).map_err(|error| error.to_string());
-        if let Some(since) = first_erasure_after(scrubbed.files_scrubbed_index)?.into_iter().chain(abandoned_at).min() {
+        if let Some(since) =
+            first_erasure_after(scrubbed.all_files_scrubbed_index)?.into_iter().chain(abandoned_at).min()
+        {
             self.partitions.push(UnscrubbedPartition {
                 partition: number,
                 oldest_erasure: since,
@@ -84,11 +86,13 @@ impl PendingScrubs {
             });
         }
         // Entries below feature level 4 do not record their erasures.
-        let may_lack_entries =
-            level < LEVEL_0_4 || is_behind || group.entries_behind().is_some() || !group.has_live_leader();
+        let may_lack_entries = level < LEVEL_0_4
+            || is_behind
+            || group.entries_behind_if_catching_up().is_some()
+            || !group.has_live_leader();
         // Missing entries are harmless if the rows have nothing that could be erased. That does not hold for a replica
         // that is behind, because its log may have such data.
-        if !may_lack_entries || (!is_behind && erasure::may_have_happened(&rows) == Ok(false)) {
+        if !may_lack_entries || (!is_behind && erasure::has_business_rows(&rows) == Ok(false)) {
             Ok(())
         } else {
             Err(format!("its replica of partition {number} may have missed an erasure"))

@@ -16,11 +16,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use domain::ledger::Day;
+use domain::ledger::KoreanDay;
 use node::Node;
-use node::call::Call;
+use node::call::CallContext;
 use node::health::report::LONG_SURVEY_TIMEOUT;
-use node::replica::machine::RaftRows;
+use node::replica::machine::StoreReadAdapter;
 use rpc::calls::CallHandler;
 use scheduler::read::erasure;
 use scheduler::time::{Delay, Timestamp};
@@ -54,7 +54,7 @@ pub(super) struct ScrubControl {
 
 impl ScrubControl {
     /// Makes the task remove at once what was erased until this time.
-    pub fn force_scrub(&self, until: Timestamp) {
+    pub fn force_scrub_up_to(&self, until: Timestamp) {
         if self.forced_until_ms.fetch_max(until.as_millis(), Ordering::Relaxed) < until.as_millis() {
             self.force_requested.notify_one();
         }
@@ -116,7 +116,7 @@ impl ScrubTask {
             rewritten.push(unscrubbed.partition);
         }
         self.wait_for_low_load(oldest).await;
-        self.node.raft().scrub_files(rewritten.clone(), self.is_urgent(oldest)).await?;
+        self.node.raft().scrub_log_and_checkpoints(rewritten.clone(), self.is_urgent(oldest)).await?;
         if !rewritten.is_empty() {
             tracing::info!(partitions = ?rewritten, "removed erased data from the disk");
         }
@@ -126,8 +126,9 @@ impl ScrubTask {
     async fn rewrite_tables(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
         self.wait_for_low_load(oldest).await;
         let raft = self.node.raft().clone();
-        let ranges =
-            |store: &raft::Store| erasure::key_ranges_to_scrub(&RaftRows(store)).map_err(|error| error.to_string());
+        let ranges = |store: &raft::Store| {
+            erasure::key_ranges_to_scrub(&StoreReadAdapter(store)).map_err(|error| error.to_string())
+        };
         let mut next = Some(run_blocking(move || raft.begin_row_scrub(partition, &ranges)).await?);
         while let Some(rewrite) = next {
             self.wait_for_low_load(oldest).await;
@@ -146,7 +147,12 @@ impl ScrubTask {
     /// Returns whether a peak is near. A failed forecast counts as no peak, so that a lasting failure delays no scrub.
     async fn has_peak(&self) -> bool {
         matches!(
-            peak::describe_if_any(&self.node, &self.forecast_handler, Call::with_timeout(LONG_SURVEY_TIMEOUT)).await,
+            peak::describe_current_or_upcoming(
+                &self.node,
+                &self.forecast_handler,
+                CallContext::with_timeout(LONG_SURVEY_TIMEOUT)
+            )
+            .await,
             Ok(Some(_))
         )
     }
@@ -166,7 +172,7 @@ impl ScrubTask {
 }
 
 async fn must_wait(age: u64, now: Timestamp, has_peak: impl Future<Output = bool>) -> bool {
-    let hour = now.since(Day::containing(now).start()).as_millis() / 3_600_000;
+    let hour = now.since(KoreanDay::containing(now).start()).as_millis() / 3_600_000;
     (age < AGE_TO_IGNORE_MIDNIGHT && !LOW_LOAD_HOURS.contains(&hour)) || (age < AGE_TO_IGNORE_PEAKS && has_peak.await)
 }
 
@@ -182,7 +188,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_scrub_avoids_peaks_and_midnight_until_its_deadline_is_near() {
-        let midnight = Day::containing(Timestamp::from_millis(1_802_530_800_000)).start();
+        let midnight = KoreanDay::containing(Timestamp::from_millis(1_802_530_800_000)).start();
         for (age, hour, has_peak, expected) in [
             (4, 12, false, false),
             (5, 12, true, true),

@@ -71,10 +71,10 @@ impl Setup {
             let listeners = until(async || Listeners::bind(&config).await.ok()).await;
             let addresses = listeners.addresses().expect("bound");
             let (endpoint, peer_endpoint) = (addresses.client.to_string(), addresses.peers.to_string());
-            members.push(raft::Member { node: config.node_id, endpoint, peer_endpoint });
+            members.push(raft::Member { node: config.node_id, client_endpoint: endpoint, peer_endpoint });
             bound.push((config, listeners));
         }
-        let clock = Clock::virtual_at(Timestamp::from_millis(self.now));
+        let clock = Clock::virtual_starting_at(Timestamp::from_millis(self.now));
         let starting = bound.into_iter().map(async |(config, listeners)| {
             let config = Config { initial_members: members.clone(), ..config };
             Server::start(config, listeners, clock.clone()).await.expect("starts")
@@ -83,7 +83,7 @@ impl Setup {
         let nodes: Vec<Node> = servers.iter().map(|server| server.node().clone()).collect();
         Node::register_nodes_in_process(&nodes);
         within(join_all(nodes.iter().map(Node::wait_until_ready))).await;
-        Nodes { setup: self, servers, release: None, _ports: ports, address: members.remove(0).endpoint }
+        Nodes { setup: self, servers, release: None, _ports: ports, address: members.remove(0).client_endpoint }
     }
 
     async fn start_release(&self, mut bosingakd: Command) -> (Process, String) {
@@ -179,7 +179,7 @@ impl Setup {
         ];
         let mut values = OptionValues::defaults();
         for option in self.options().iter().chain(&own) {
-            values.read_flag(option).expect("an option");
+            values.set_from_flag(option).expect("an option");
         }
         Config::from_options(&values).expect("allowed")
     }

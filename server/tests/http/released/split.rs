@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use golden::Exchanges;
-use node::replica::machine::RaftRows;
+use node::replica::machine::StoreReadAdapter;
 use node::replica::routing;
 use proto::v1::scheduler_service_client::SchedulerServiceClient;
 use scheduler::read;
@@ -216,7 +216,7 @@ fn as_released_in(file: &str, request: &str, mut answer: Value) -> Value {
 fn each_partition<T>(dir: &Path, read: impl Fn(&dyn Read) -> T) -> Vec<T> {
     let mut found = BTreeMap::new();
     raft::verify::check_directory(dir, &mut |_| {}, &mut |partition| {
-        found.insert(partition.number, read(&RaftRows(partition.store)));
+        found.insert(partition.number, read(&StoreReadAdapter(partition.store)));
     })
     .expect("a data directory");
     found.into_values().collect()

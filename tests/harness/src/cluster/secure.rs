@@ -3,7 +3,7 @@
 use std::time::SystemTime;
 
 use tls::Connector;
-use tls::folder::{SecretsFolder, TLS_FILES};
+use tls::folder::{SecretsFolder, TLS_OPTIONS_AND_FILES};
 
 use super::{Cluster, Options};
 use crate::caller::CONNECTOR;
@@ -13,7 +13,7 @@ impl Cluster {
     /// Like [`Self::start`], with nodes that accept only TLS. From now on, every channel of this process uses TLS and
     /// trusts their CA. A second call in the same process fails.
     pub async fn start_with_tls(options: Options) -> Result<Self> {
-        let settings = TLS_FILES.into_iter().chain([("tls.mode", "on")]);
+        let settings = TLS_OPTIONS_AND_FILES.into_iter().chain([("tls.mode", "on")]);
         let mut cluster =
             Self::prepare(settings.fold(options, |options, (key, value)| options.with(key, &format!("{value:?}"))))?;
         let connector = cluster.certify().map_err(|error| Error(error.to_string()))?;

@@ -8,12 +8,14 @@ use checkers::convert;
 use checkers::history::Event as Recorded;
 use domain::triggers;
 use leader::driver::{Driver, LEADER_LEASE_RECHECK, Proposal};
-use leader::dues::AppliedEntry;
-use leader::rows::StoreRows;
+use leader::due_times::AppliedEntry;
+use leader::rows::StoreAsRowSource;
 use proto::v1;
 use proto::v1::work_response::Message;
-use scheduler::command::{Abort, Kind};
-use scheduler::dispatcher::{Action, Config, Decision, HeldLease, Origin, Outcome, SessionId, Term};
+use scheduler::command::{Abort, CommandKind};
+use scheduler::dispatcher::{
+    Action, Config, ExecutorLeaseRef, OutcomeSender, ProposalResult, ReportedOutcome, SessionId, TermStart,
+};
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
 use scheduler::read;
@@ -39,7 +41,7 @@ pub struct Desk {
     streams: BTreeMap<u64, (SessionId, Arc<str>)>,
     fed: VecDeque<AppliedEntry>,
     /// Decisions in order, each with the time at which the dispatcher receives it.
-    decisions: VecDeque<(Micros, Proposal, Decision)>,
+    decisions: VecDeque<(Micros, Proposal, ProposalResult)>,
     inbox: VecDeque<Heard>,
     /// The node's internal session, for triggers that only change state. Only runs with gifts or sales have one.
     internal: Option<SessionId>,
@@ -68,13 +70,13 @@ enum Heard {
     Drain(u64),
     Close(u64),
     /// The flag is `not_started`.
-    Extend(u64, Vec<HeldLease>, bool),
-    Abort(Origin, Abort, Generation),
-    Report(u64, Vec<Outcome>),
+    Extend(u64, Vec<ExecutorLeaseRef>, bool),
+    Abort(OutcomeSender, Abort, Generation),
+    Report(u64, Vec<ReportedOutcome>),
     /// The outcomes of the node's internal session.
-    Internal(Vec<Outcome>),
+    Internal(Vec<ReportedOutcome>),
     /// The outcome of a cross-partition step.
-    Step(Outcome),
+    Step(ReportedOutcome),
 }
 
 impl World {
@@ -87,9 +89,15 @@ impl World {
             return;
         }
         let watermark = node.machine.watermark();
-        let begins = Term { epoch: node.machine.epoch(), term, first_index: leading.first_index + 1, watermark };
-        let mut driver = Driver::new(Config { rows_per_removal: 64, ..Config::default() }, begins, now, self.elapsed());
-        driver.begin(now, watermark, node.machine.topics().iter().cloned());
+        let begins = TermStart {
+            epoch: node.machine.epoch(),
+            term,
+            first_index: leading.first_index + 1,
+            watermark_at_start: watermark,
+        };
+        let mut driver =
+            Driver::new(Config { rows_per_floor_raise: 64, ..Config::default() }, begins, now, self.elapsed());
+        driver.start_with_topics(now, watermark, node.machine.topics().iter().cloned());
         let mut desk = Desk {
             driver,
             sessions: BTreeMap::new(),
@@ -131,14 +139,14 @@ impl World {
             bytes_max: usize::MAX,
             ..Default::default()
         };
-        let opened = desk.driver.dispatcher.open_session(now, hello, &StoreRows(&self.nodes[number].store));
+        let opened = desk.driver.dispatcher.open_session(now, hello, &StoreAsRowSource(&self.nodes[number].store));
         let opened =
             opened.map_err(|error| self.broke(format!("the dispatcher of node {number} cannot open: {error}")));
         opened.ok().map(|welcome| welcome.session)
     }
 
     /// Queues the outcome of a cross-partition step for the dispatcher.
-    pub fn report_step(&mut self, number: usize, outcome: Outcome) {
+    pub fn report_step(&mut self, number: usize, outcome: ReportedOutcome) {
         if let Some(desk) = self.desk(number) {
             desk.inbox.push_back(Heard::Step(outcome));
             self.turn_in(number, 0);
@@ -178,22 +186,22 @@ impl World {
 
     /// Passes an abort to the dispatcher, as the server does.
     pub fn abort(&mut self, number: usize, call: Call, command: Abort) {
-        let found = read::get(&self.nodes[number].store, &command.namespace, &command.id).ok().flatten();
+        let found = read::get_trigger(&self.nodes[number].store, &command.namespace, &command.id).ok().flatten();
         let generation = found.map_or(Generation::from_number(0), |view| view.generation);
         let Some(desk) = self.desk(number) else {
             return self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
         };
         desk.aborts_made += 1;
         desk.aborts.insert(desk.aborts_made, call);
-        desk.inbox.push_back(Heard::Abort(Origin::Call(desk.aborts_made), command, generation));
+        desk.inbox.push_back(Heard::Abort(OutcomeSender::Call(desk.aborts_made), command, generation));
         self.turn_in(number, 0);
     }
 
     /// Queues the result of one of the dispatcher's proposals. `None` means that it must be proposed again.
     pub fn decided(&mut self, number: usize, proposal: Proposal, how: Option<(u64, Timestamp, Reply)>) {
         let decision = match how {
-            Some((index, time, reply)) => Decision::Applied { index, time, reply },
-            None => Decision::ProposeAgain,
+            Some((index, time, reply)) => ProposalResult::Applied { index, time, reply },
+            None => ProposalResult::ProposeAgain,
         };
         let lag = self.decision_lag();
         let at = self.now() + lag;
@@ -249,7 +257,7 @@ impl World {
         }
         desk.withheld = false;
         let mut actions = Vec::new();
-        let more = match desk.driver.dispatcher.poll(now, &StoreRows(&self.nodes[number].store), &mut actions) {
+        let more = match desk.driver.dispatcher.poll(now, &StoreAsRowSource(&self.nodes[number].store), &mut actions) {
             Ok(more) => more,
             Err(error) => {
                 self.broke(format!("the dispatcher of node {number} cannot read: {error}"));
@@ -290,7 +298,7 @@ impl World {
                 }
             }
             Heard::Abort(from, command, generation) => {
-                let rows = StoreRows(&self.nodes[number].store);
+                let rows = StoreAsRowSource(&self.nodes[number].store);
                 if let Err(error) = desk.driver.dispatcher.abort(from, command, generation, &rows) {
                     self.broke(format!("the dispatcher of node {number} cannot abort: {error}"));
                 }
@@ -312,7 +320,7 @@ impl World {
                     outcomes.iter().for_each(|outcome| self.withdraw_payment(number, desk, &outcome.lease));
                     desk.driver.dispatcher.report_outcomes(
                         now,
-                        Origin::Session(session),
+                        OutcomeSender::Session(session),
                         &triggers::INTERNAL_TOPIC.into(),
                         outcomes,
                     );
@@ -322,7 +330,12 @@ impl World {
             Heard::Step(outcome) => {
                 if let Some(session) = desk.steps {
                     let executor = triggers::REMOTE_STEP_TOPIC.into();
-                    desk.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, vec![outcome]);
+                    desk.driver.dispatcher.report_outcomes(
+                        now,
+                        OutcomeSender::Session(session),
+                        &executor,
+                        vec![outcome],
+                    );
                     desk.driver.dispatcher.grant_credit(now, session, 1);
                 }
             }
@@ -333,9 +346,12 @@ impl World {
                         self.end_deferral(number);
                     }
                     let node = &self.nodes[number];
-                    let from = Origin::Session(session);
+                    let from = OutcomeSender::Session(session);
                     desk.may_defer = node.rounds.allows_deferral(now.time)
-                        && matches!(dispatcher.may_defer_commit(from, &outcomes, &StoreRows(&node.store)), Ok(true));
+                        && matches!(
+                            dispatcher.may_defer_commit(from, &outcomes, &StoreAsRowSource(&node.store)),
+                            Ok(true)
+                        );
                     dispatcher.report_outcomes(now, from, &executor, outcomes);
                 }
             }
@@ -343,11 +359,14 @@ impl World {
     }
 
     /// Withdraws an undelivered payment at the end of its order's hold, as the server does.
-    fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &HeldLease) {
+    fn withdraw_payment(&mut self, number: usize, desk: &mut Desk, lease: &ExecutorLeaseRef) {
         let rows = &self.nodes[number].store;
-        let withdrawn = domain::sale::find_payment_withdrawal(rows, &lease.namespace, &lease.id).and_then(|found| {
-            found.map_or(Ok(false), |found| desk.driver.dispatcher.withdraw(found, &StoreRows(rows)))
-        });
+        let withdrawn =
+            domain::sale::find_capture_trigger_to_withdraw(rows, &lease.namespace, &lease.id).and_then(|found| {
+                found.map_or(Ok(false), |found| {
+                    desk.driver.dispatcher.withdraw_if_never_delivered(found, &StoreAsRowSource(rows))
+                })
+            });
         match withdrawn {
             Ok(withdrawn) => self.coverage.payments_withdrawn += u64::from(withdrawn),
             Err(error) => self.broke(format!("the dispatcher of node {number} cannot withdraw: {error}")),
@@ -363,17 +382,17 @@ impl World {
         if let Some(open) = self.streams.get(&stream) {
             self.handovers.greeted(open.worker, stream);
         }
-        let held = |desk: &Desk| desk.driver.dispatcher.status(now).dispatched;
+        let held = |desk: &Desk| desk.driver.dispatcher.status(now).dispatched_unfinished;
         let held_before = held(desk);
         let executor: Arc<str> = hello.executor.as_str().into();
         let hello = v1::Hello { accepts_offers: self.nodes[number].build >= LEVEL_0_5, ..hello };
         let opened =
-            desk.driver.dispatcher.open_session(now, wire::hello(hello), &StoreRows(&self.nodes[number].store));
+            desk.driver.dispatcher.open_session(now, wire::hello(hello), &StoreAsRowSource(&self.nodes[number].store));
         let welcome = match opened {
             Ok(welcome) => welcome,
             Err(error) => return self.broke(format!("the dispatcher of node {number} cannot open: {error}")),
         };
-        if let Some(old) = welcome.replaced.and_then(|old| desk.sessions.remove(&old)) {
+        if let Some(old) = welcome.replaced_session.and_then(|old| desk.sessions.remove(&old)) {
             desk.streams.remove(&old);
             self.go_away(old, None);
         }
@@ -418,19 +437,19 @@ impl World {
             Action::Propose { ticket, command } => {
                 let proposal = Proposal::new(ticket, &command);
                 match &command {
-                    Kind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
-                    Kind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
-                    Kind::CompleteRun(_) => self.coverage.runs += 1,
-                    Kind::Release(_) => self.coverage.releases += 1,
+                    CommandKind::Retry(retry) if retry.lease_expired => self.coverage.leases_expired += 1,
+                    CommandKind::Retry(retry) if retry.error.starts_with("exceeded") => self.coverage.overran += 1,
+                    CommandKind::CompleteRun(_) => self.coverage.runs += 1,
+                    CommandKind::Release(_) => self.coverage.releases += 1,
                     _ => {}
                 }
-                if std::mem::take(&mut desk.may_defer) && matches!(command, Kind::CompleteRun(_)) {
+                if std::mem::take(&mut desk.may_defer) && matches!(command, CommandKind::CompleteRun(_)) {
                     self.propose_deferred(number, command, proposal);
                 } else {
                     self.propose_internal(number, command, proposal);
                 }
             }
-            Action::Results { to: Origin::Session(session), results } => {
+            Action::Results { to: OutcomeSender::Session(session), results } => {
                 if let Some(&stream) = desk.sessions.get(&session) {
                     let results = results.into_iter().map(wire::result).collect();
                     self.send_down(stream, Message::Results(v1::OutcomeResults { results }));
@@ -443,7 +462,7 @@ impl World {
                     self.send_down(stream, Message::Extended(v1::ExtendResults { extended: Vec::new(), lost }));
                 }
             }
-            Action::Results { to: Origin::Call(origin), mut results } => {
+            Action::Results { to: OutcomeSender::Call(origin), mut results } => {
                 if let Some((call, result)) = desk.aborts.remove(&origin).zip(results.pop()) {
                     self.answer_caller(number, call.caller, call.number, call.attempt, wire::aborted(result));
                 }
@@ -481,7 +500,7 @@ impl World {
 
     /// Closes the dispatcher at the end of a term, and redirects its executors to the new leader.
     pub fn close_desk(&mut self, number: usize, desk: Desk, leader: Option<usize>) {
-        let holds = desk.driver.dispatcher.status(Now::default()).dispatched > 0;
+        let holds = desk.driver.dispatcher.status(Now::default()).dispatched_unfinished > 0;
         self.coverage.leader_lost_with_leases += u64::from(holds);
         for call in desk.aborts.into_values() {
             self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::outcome_unknown()));

@@ -1,9 +1,9 @@
 //! The events of a partition, and the calls that they carry.
 
 use checkers::history::{Key, Request};
-use leader::dues::{DueCounts, SplitTask};
+use leader::due_times::{DueCounts, SplitTask};
 use proto::v1;
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::read::TriggerView;
 use scheduler::reply::Reply;
 
@@ -157,7 +157,7 @@ pub struct Call {
 #[expect(clippy::large_enum_variant, reason = "most are the large one")]
 pub enum Rpc {
     /// Propose a command.
-    Decide(Kind),
+    Decide(CommandKind),
     /// Read a trigger: (namespace, id).
     Get(String, String),
     /// Read a gift.

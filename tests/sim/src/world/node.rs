@@ -5,20 +5,20 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use checkers::{attempts, convert, replicas};
-use leader::dues::{DueCounts, DueTracker, SplitTask};
+use leader::due_times::{DueCounts, DueTracker, SplitTask};
 use leader::queue::Queue;
 use leader::rounds::Rounds;
 use leader::time_rules::ClockSample;
 use prost::Message as _;
-use scheduler::command::{Entry, Kind};
+use scheduler::command::{CommandKind, Entry};
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::keys;
-use scheduler::machine::{Applied, Machine};
+use scheduler::machine::{ApplyOutput, Machine};
 use scheduler::memory::MemoryStore;
 use scheduler::overlay::Overlay;
 use scheduler::record::retention;
-use scheduler::reply::{Effect, Outcome as State, Receipt, Refusal, Reply};
-use scheduler::upgrade::{LEVEL_0_3, LEVEL_PREVIOUS};
+use scheduler::reply::{Effect, Receipt, Refusal, Reply, TriggerStatus as State};
+use scheduler::upgrade::{LEVEL_0_3, PREVIOUS_RELEASE_LEVEL};
 
 use crate::clock::Clock;
 use crate::digest;
@@ -138,7 +138,7 @@ impl Node {
 fn is_snooze(payload: &Bytes, place: usize) -> bool {
     let entry = Entry::decode(payload.clone()).unwrap_or_default();
     let kind = entry.commands.get(place).and_then(|command| command.kind.as_ref());
-    matches!(kind, Some(Kind::Retry(retry)) if retry.snooze)
+    matches!(kind, Some(CommandKind::Retry(retry)) if retry.snooze)
 }
 
 /// Creates the state machine of a build.
@@ -267,7 +267,7 @@ impl World {
         let node = &mut self.nodes[number];
         injected_bugs::set_current_node(node.clock.wall(self.epoch, now), number as u64);
         let mut overlay = Overlay::new(&node.store);
-        let mut all: Vec<(u64, &Bytes, Applied)> = Vec::new();
+        let mut all: Vec<(u64, &Bytes, ApplyOutput)> = Vec::new();
         let mut raised = 0;
         for (index, term, payload) in part {
             self.committed.insert(*index, *term);
@@ -279,7 +279,7 @@ impl World {
             }
             raised += u64::from(applied.feature_level > level);
             self.coverage.levels_raised_from_previous +=
-                u64::from(level == LEVEL_PREVIOUS && applied.feature_level > level);
+                u64::from(level == PREVIOUS_RELEASE_LEVEL && applied.feature_level > level);
             all.push((*index, payload, applied));
         }
         let writes = overlay.into_writes();
@@ -302,7 +302,7 @@ impl World {
         Ok(())
     }
 
-    fn publish(&mut self, number: usize, index: u64, mut applied: Applied) {
+    fn publish(&mut self, number: usize, index: u64, mut applied: ApplyOutput) {
         let replies = std::mem::take(&mut applied.replies);
         let watermark = applied.watermark;
         let fed = self.nodes[number].dues.handle_entry(applied, |_, _| ());
@@ -387,10 +387,10 @@ impl World {
     }
 
     /// Records the attempts that an applied entry counted, and updates the coverage.
-    fn met(&mut self, number: usize, index: u64, payload: &Bytes, applied: &Applied) {
+    fn met(&mut self, number: usize, index: u64, payload: &Bytes, applied: &ApplyOutput) {
         let coverage = &mut self.coverage;
         for (place, reply) in applied.replies.iter().enumerate() {
-            if let Reply::Decided(Receipt {
+            if let Reply::OutcomeDecided(Receipt {
                 outcome: State::Retrying | State::DeadLettered,
                 generation,
                 attempt,
@@ -418,7 +418,7 @@ impl World {
                 {
                     coverage.cancel_raced_fire += 1;
                 }
-                Reply::Decided(receipt) if receipt.outcome == State::DeadLettered => {
+                Reply::OutcomeDecided(receipt) if receipt.outcome == State::DeadLettered => {
                     coverage.dead_letters += 1;
                 }
                 Reply::RunDecided { rejected } => coverage.rejected_in_runs += rejected.len() as u64,

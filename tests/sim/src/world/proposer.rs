@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use leader::driver::Proposal;
-use leader::dues::NextEntry;
-use leader::entry::{self, Commands};
+use leader::due_times::NextEntry;
+use leader::entry::{self, EncodedCommands};
 use leader::queue::{Limits, QueuedCommands};
 use leader::time_rules::{ClockReading, TimeRules};
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
@@ -191,9 +191,9 @@ impl World {
         let (lingers, pause) = (node.rounds.no_round_before(now).map(left), left(node.queue.earliest_empty_entry_at()));
         let bare = match node.dues.next_entry_needed() {
             NextEntry::Never => None,
-            NextEntry::Soon => Some(pause),
+            NextEntry::SoonForInternalWork => Some(pause),
             NextEntry::At(at) => {
-                self.nodes[number].rounds.expect_firing(0, at);
+                self.nodes[number].rounds.record_next_firing_time(0, at);
                 Some(self.until(number, at).max(pause))
             }
         };
@@ -258,7 +258,7 @@ impl World {
     }
 
     /// Queues a call, and returns whether the proposer must wake.
-    fn enqueue(&mut self, number: usize, commands: Commands, to: ReplyTo) -> bool {
+    fn enqueue(&mut self, number: usize, commands: EncodedCommands, to: ReplyTo) -> bool {
         let (now, node) = (self.elapsed(), &mut self.nodes[number]);
         let is_full = node.queue.push(commands, to);
         node.rounds.record_call_queued(now);
@@ -271,8 +271,8 @@ impl World {
     /// Proposes an entry. If the log does not accept it, rejects its commands and returns false.
     fn submit(&mut self, number: usize, batch: Vec<QueuedCommands<ReplyTo>>) -> bool {
         let time = self.stamp(number);
-        let (mut commands, to): (Vec<Commands>, Vec<ReplyTo>) =
-            batch.into_iter().map(|waiting| (waiting.commands, waiting.reply)).unzip();
+        let (mut commands, to): (Vec<EncodedCommands>, Vec<ReplyTo>) =
+            batch.into_iter().map(|waiting| (waiting.commands, waiting.reply_to)).unzip();
         let (level, added) = self.write_at_level(number);
         commands.extend(added);
         let payload = entry::encode(time, commands.iter(), level);
@@ -338,7 +338,7 @@ impl World {
         // An openraft replica eventually reports the outcome of each proposal, unless its process has crashed.
         let told = self.cluster.is_some() && node.up;
         let submitted = if told { BTreeMap::new() } else { std::mem::take(&mut node.submitted) };
-        let queue = node.queue.clear();
+        let queue = node.queue.take_all_for_rejection();
         let reads = std::mem::take(&mut node.reads);
         for (index, submitted) in submitted {
             if self.cluster.is_none() {
@@ -349,7 +349,7 @@ impl World {
             }
         }
         for waiting in queue {
-            self.refuse(number, waiting.reply, wire::not_leader(leader));
+            self.refuse(number, waiting.reply_to, wire::not_leader(leader));
         }
         for read in reads {
             self.answer_caller(
@@ -366,15 +366,15 @@ impl World {
     }
 
     /// Queues a command of the dispatcher.
-    pub fn propose_internal(&mut self, number: usize, kind: Kind, proposal: Proposal) {
-        self.enqueue(number, Commands::of(kind), ReplyTo::Dispatcher(proposal));
+    pub fn propose_internal(&mut self, number: usize, kind: CommandKind, proposal: Proposal) {
+        self.enqueue(number, EncodedCommands::of(kind), ReplyTo::Dispatcher(proposal));
     }
 
     /// Queues a command of the dispatcher that starts no round.
-    pub fn propose_deferred(&mut self, number: usize, kind: Kind, proposal: Proposal) {
+    pub fn propose_deferred(&mut self, number: usize, kind: CommandKind, proposal: Proposal) {
         let now = self.elapsed();
         let node = &mut self.nodes[number];
-        node.queue.push(Commands::of(kind), ReplyTo::Dispatcher(proposal));
+        node.queue.push(EncodedCommands::of(kind), ReplyTo::Dispatcher(proposal));
         if node.queue.try_join_round() {
             node.rounds.defer(now, ());
             self.coverage.deferred += 1;
@@ -390,8 +390,8 @@ impl World {
     }
 
     /// Proposes a command whose reply nobody waits for.
-    pub fn propose_unawaited(&mut self, number: usize, kind: Kind) {
-        self.enqueue(number, Commands::of(kind), ReplyTo::Nobody);
+    pub fn propose_unawaited(&mut self, number: usize, kind: CommandKind) {
+        self.enqueue(number, EncodedCommands::of(kind), ReplyTo::Nobody);
         self.propose_soon(number);
     }
 
@@ -417,23 +417,23 @@ impl World {
         }
         match call.ask.clone() {
             // Callers wait for the level, so only a new leader that has not applied it yet gets here.
-            Rpc::Decide(Kind::Abort(_) | Kind::RetryNow(_))
+            Rpc::Decide(CommandKind::Abort(_) | CommandKind::RetryNow(_))
                 if self.nodes[number].machine.feature_level() < LEVEL_0_3 =>
             {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
-            Rpc::Decide(Kind::Business(command))
+            Rpc::Decide(CommandKind::Business(command))
                 if self.nodes[number].machine.feature_level() < LEVEL_0_3 && is_support(&command) =>
             {
                 self.answer_caller(number, call.caller, call.number, call.attempt, Err(wire::not_leader(None)));
             }
-            Rpc::Decide(Kind::Abort(command)) => self.abort(number, call, command),
+            Rpc::Decide(CommandKind::Abort(command)) => self.abort(number, call, command),
             Rpc::Decide(kind) => {
                 if injected_bugs::is_enabled(Bug::AnswersStepEarly) && self.is_gateway(call.caller) {
                     self.answer_before_commit(number, &call, kind.clone());
                 }
                 let held = self.nodes[number].office.as_ref().is_some_and(|office| office.hold);
-                let commands = Commands::of(kind);
+                let commands = EncodedCommands::of(kind);
                 if held && commands.has_relative_due_time() {
                     let error = wire::clock_held();
                     return self.answer_caller(number, call.caller, call.number, call.attempt, Err(error));
@@ -501,7 +501,7 @@ impl World {
             return self.look_at_gift(number, id);
         }
         let Rpc::Get(namespace, id) = ask else { return Ok(Response::View(None)) };
-        match scheduler::read::get(&self.nodes[number].store, namespace, id) {
+        match scheduler::read::get_trigger(&self.nodes[number].store, namespace, id) {
             Ok(view) => Ok(Response::View(view.map(Box::new))),
             Err(error) => {
                 self.broke(format!("node {number} cannot read {namespace}/{id}: {error}"));

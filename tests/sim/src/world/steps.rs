@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use domain::remote::Step;
-use leader::entry::{self, Commands};
+use leader::entry::{self, EncodedCommands};
 use prost::Message as _;
-use scheduler::command::{Business, Kind};
-use scheduler::dispatcher::{Delivery, Outcome, WorkResult};
+use scheduler::command::{Business, CommandKind};
+use scheduler::dispatcher::{Delivery, ReportedOutcome, WorkResult};
 use scheduler::overlay::Overlay;
 use scheduler::record::Trigger;
 use scheduler::reply::Reply;
@@ -60,7 +60,7 @@ struct Attempt {
     /// The partition of the wallet.
     target: usize,
     /// The report to the dispatcher, whose result is set at the end.
-    outcome: Outcome,
+    outcome: ReportedOutcome,
     /// The number of the current call. Errors of earlier calls are ignored.
     call: u32,
     until: Micros,
@@ -162,21 +162,22 @@ impl World {
     fn step_answered(&mut self, number: u64, reply: Bytes) {
         let Some(attempt) = self.link.as_ref().and_then(|link| link.attempts.get(&number)) else { return };
         let reply = domain::Reply::decode(reply).expect("a reply of the domain");
-        let answered = reply.clone().decode_business_answer::<domain::wallet::Wallets>().expect("a reply of wallets");
+        let answered =
+            reply.clone().decode_business_answer::<domain::wallet::WalletBusiness>().expect("a reply of wallets");
         let result = attempt.step.completion_command(reply).expect("a reply to this step");
         if attempt.target != FIRST {
             let (movement, coverage) = (answered.answer.movement, &mut self.coverage);
             coverage.steps_across += 1;
             coverage.steps_repeated += u64::from(answered.replayed);
-            coverage.debits_refused_across += u64::from(movement.refused);
-            coverage.refunds_across += u64::from(movement.kind() == domain::wallet::Kind::Refund);
+            coverage.debits_refused_across += u64::from(movement.is_rejected_for_low_balance);
+            coverage.refunds_across += u64::from(movement.kind() == domain::wallet::MovementKind::Refund);
         }
         self.end_step(number, WorkResult::success(encoded(result)));
     }
 
     fn end_step(&mut self, number: u64, result: WorkResult) {
         if let Some(attempt) = self.link.as_mut().and_then(|link| link.attempts.remove(&number)) {
-            self.report_step(attempt.node, Outcome { result, ..attempt.outcome });
+            self.report_step(attempt.node, ReportedOutcome { result, ..attempt.outcome });
         }
     }
 
@@ -194,7 +195,7 @@ impl World {
         match message {
             Message::Request { attempt, call, node, step, until } => {
                 let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(step.target_command()) };
-                let ask = Rpc::Decide(Kind::Business(business));
+                let ask = Rpc::Decide(CommandKind::Business(business));
                 let call = Call { caller, number: attempt, attempt: call, ask, until, passed_on: false };
                 self.send(gateway, node, || Event::Call(node, Box::new(call.clone())));
             }
@@ -208,11 +209,11 @@ impl World {
     }
 
     /// Injects a bug: responds to a step with the reply that it would get now, before its entry is committed.
-    pub fn answer_before_commit(&mut self, number: usize, call: &Call, kind: Kind) {
+    pub fn answer_before_commit(&mut self, number: usize, call: &Call, kind: CommandKind) {
         let node = &self.nodes[number];
         let mut machine = machine_of(node.build);
         machine.reload_from_store(&node.store).expect("the rows can be read");
-        let payload = entry::encode(machine.watermark(), [Commands::of(kind)].iter(), node.build);
+        let payload = entry::encode(machine.watermark(), [EncodedCommands::of(kind)].iter(), node.build);
         let applied = machine.apply(node.applied + 1, payload, &mut Overlay::new(&node.store));
         if let Some(reply) = applied.ok().and_then(|mut applied| applied.replies.pop()) {
             self.answer_caller(number, call.caller, call.number, call.attempt, wire::said(reply));

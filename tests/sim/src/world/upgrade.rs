@@ -4,13 +4,13 @@
 //! A test domain behaves differently at the old and the new feature level, in the way that business domains must.
 
 use bytes::Bytes;
-use leader::entry::Commands;
-use scheduler::command::{Business, Kind};
+use leader::entry::EncodedCommands;
+use scheduler::command::{Business, CommandKind};
 use scheduler::domain::{Domain, DomainContext, DomainError};
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::keys;
 use scheduler::machine::FEATURE_LEVEL;
-use scheduler::upgrade::{LEVEL_PREVIOUS, level_to_write};
+use scheduler::upgrade::{PREVIOUS_RELEASE_LEVEL, level_to_write};
 
 use crate::events::{MS, Micros, SECOND};
 use crate::rng::Rng;
@@ -47,7 +47,7 @@ impl Domain for Changed {
 /// can rise from any level.
 #[must_use]
 pub fn old(seed: u64) -> u32 {
-    LEVEL_PREVIOUS - (seed / 8 % u64::from(LEVEL_PREVIOUS)) as u32
+    PREVIOUS_RELEASE_LEVEL - (seed / 8 % u64::from(PREVIOUS_RELEASE_LEVEL)) as u32
 }
 
 /// Returns the time of each node's upgrade (`None` for never), or `None` if the seed has no upgrade.
@@ -88,11 +88,11 @@ impl World {
 
     /// Returns the feature level of a leader's next entry and, in runs with upgrades, a command of the test domain to
     /// add.
-    pub fn write_at_level(&mut self, number: usize) -> (u32, Option<Commands>) {
+    pub fn write_at_level(&mut self, number: usize) -> (u32, Option<EncodedCommands>) {
         if !self.upgrades {
             return (NEW, None);
         }
-        let added = Kind::Business(Business { namespace: NAMESPACE.into(), body: Bytes::from_static(b"which") });
+        let added = CommandKind::Business(Business { namespace: NAMESPACE.into(), body: Bytes::from_static(b"which") });
         let node = &self.nodes[number];
         let others = (0..NODES).filter(|&other| other != number).map(|other| node.levels.get(&other).copied());
         let level = match injected_bugs::is_enabled(Bug::WritesOwnLevel) {
@@ -100,6 +100,6 @@ impl World {
             false => level_to_write(node.machine.feature_level(), node.build, others),
         };
         self.coverage.levels_held_back += u64::from(level < node.build);
-        (level, Some(Commands::of(added)))
+        (level, Some(EncodedCommands::of(added)))
     }
 }

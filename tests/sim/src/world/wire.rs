@@ -9,14 +9,15 @@ use domain::results;
 use prost::Message as _;
 
 use proto::v1;
-use scheduler::command::{Label, Token};
+use scheduler::command::{FencingToken, Label};
 use scheduler::dispatcher::{
-    Delivery, ExtendResult, HeldLease, Hello, Outcome, OutcomeResult, OutcomeVerdict, RetryHints, WorkResult,
+    Delivery, ExecutorLeaseRef, ExtendResult, Hello, OutcomeResult, OutcomeVerdict, ReportedOutcome, RetryHints,
+    WorkResult,
 };
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::Generation;
 use scheduler::record::Trigger;
-use scheduler::reply::{Outcome as State, Receipt, Refusal, Reply};
+use scheduler::reply::{Receipt, Refusal, Reply, TriggerStatus as State};
 use scheduler::time::{Delay, Timestamp};
 use tonic::Code;
 
@@ -38,7 +39,7 @@ pub fn content(payload: &[u8], labels: &[Label]) -> u32 {
 
 /// Converts a token to its message.
 #[must_use]
-pub fn token(token: Token) -> v1::FencingToken {
+pub fn token(token: FencingToken) -> v1::FencingToken {
     v1::FencingToken { epoch: token.epoch, term: token.term, counter: token.counter }
 }
 
@@ -47,16 +48,20 @@ fn length(delay: Delay) -> prost_types::Duration {
     prost_types::Duration { seconds: (ms / 1_000) as i64, nanos: (ms % 1_000) as i32 * 1_000_000 }
 }
 
-fn token_of(token: Option<v1::FencingToken>) -> Token {
-    token.map_or_else(Token::default, |token| Token { epoch: token.epoch, term: token.term, counter: token.counter })
+fn token_of(token: Option<v1::FencingToken>) -> FencingToken {
+    token.map_or_else(FencingToken::default, |token| FencingToken {
+        epoch: token.epoch,
+        term: token.term,
+        counter: token.counter,
+    })
 }
 
 /// Converts a delivery to its message.
 #[must_use]
 pub fn delivery(delivery: Delivery) -> v1::Delivery {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    let inherited = delivery.is_in_doubt_only_by_failover(record.progress.as_ref());
-    let no_earlier_effect = delivery.has_no_earlier_effect(record.progress.as_ref());
+    let inherited = delivery.is_in_doubt_only_by_failover(record.attempt_history.as_ref());
+    let no_earlier_effect = delivery.has_no_earlier_effect(record.attempt_history.as_ref());
     let Delivery {
         topic,
         row,
@@ -64,12 +69,14 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         lease_duration: lease,
         is_certainly_first: first,
         is_offer,
-        needs_drain,
+        blocks_other_starts: needs_drain,
         ..
     } = delivery;
-    let due =
-        record.progress.as_ref().map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
-    let requested_due = record.requested_due(due).map(moment);
+    let due = record
+        .attempt_history
+        .as_ref()
+        .map_or(row.position.due, |progress| Timestamp::from_millis(progress.first_due_ms));
+    let requested_due = record.requested_due_if_earlier(due).map(moment);
     let idempotency_key = record.idempotency_key(&topic.namespace, &row.id, row.position.generation);
     let (child_counts, dependencies) = (links::child_counts(&record), links::dependencies(&record));
     let shard_key = if record.shard_key.is_empty() { row.id.to_string() } else { record.shard_key };
@@ -84,7 +91,7 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
         labels: record.labels.into_iter().map(|label| (label.key, label.value)).collect(),
         due: Some(moment(due)),
         requested_due,
-        fired: Some(moment(row.fired.time)),
+        fired: Some(moment(row.firing_entry.time)),
         generation: row.position.generation.number(),
         attempt: row.attempt,
         token: Some(token(fencing)),
@@ -107,12 +114,12 @@ pub fn delivery(delivery: Delivery) -> v1::Delivery {
 
 /// Returns the outcome of an internal trigger, whose payload is the command that completes it.
 #[must_use]
-pub fn run_internal(delivery: Delivery) -> Outcome {
+pub fn run_internal(delivery: Delivery) -> ReportedOutcome {
     let record = Trigger::decode(delivery.row.value.clone()).unwrap_or_default();
-    Outcome {
+    ReportedOutcome {
         sequence: delivery.row.position.generation.number(),
         result: WorkResult::success(record.payload),
-        lease: HeldLease {
+        lease: ExecutorLeaseRef {
             namespace: delivery.topic.namespace.clone(),
             id: delivery.row.id,
             generation: delivery.row.position.generation,
@@ -133,8 +140,8 @@ pub fn hello(hello: v1::Hello) -> Hello {
         in_flight_max: hello.max_in_flight,
         held_leases: hello.held.into_iter().map(held).collect(),
         bytes_max: usize::MAX,
-        credit: hello.credit,
-        instance: hello.instance,
+        reduced_initial_credit: hello.credit,
+        process_or_poll_id: hello.instance,
         accepts_offers: hello.accepts_offers,
         ..Hello::default()
     }
@@ -142,8 +149,8 @@ pub fn hello(hello: v1::Hello) -> Hello {
 
 /// Converts a lease from its message.
 #[must_use]
-pub fn held(lease: v1::HeldLease) -> HeldLease {
-    HeldLease {
+pub fn held(lease: v1::HeldLease) -> ExecutorLeaseRef {
+    ExecutorLeaseRef {
         namespace: lease.namespace.into(),
         id: lease.id.into(),
         generation: Generation::from_number(lease.generation),
@@ -155,7 +162,7 @@ pub fn held(lease: v1::HeldLease) -> HeldLease {
 
 /// Converts a lease to its message.
 #[must_use]
-pub fn lease(lease: HeldLease) -> v1::HeldLease {
+pub fn lease(lease: ExecutorLeaseRef) -> v1::HeldLease {
     v1::HeldLease {
         namespace: lease.namespace.to_string(),
         id: lease.id.to_string(),
@@ -177,11 +184,13 @@ pub fn extended(extended: ExtendResult) -> v1::ExtendResults {
 
 /// Converts an executor's report for the dispatcher. Fails, with a description of what is expected, if the server would
 /// reject the report.
-pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
+pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<ReportedOutcome, String> {
     use v1::delivery_outcome::Outcome as Given;
     let result = match outcome.outcome {
         Some(Given::Success(v1::Success { result, output })) => match done(&outcome.id, result)? {
-            WorkResult::Success { business, .. } => WorkResult::Success { business, output },
+            WorkResult::Success { business_command: business, .. } => {
+                WorkResult::Success { business_command: business, output }
+            }
             other => other,
         },
         Some(Given::Retry(failure)) => {
@@ -210,7 +219,7 @@ pub fn outcome(outcome: v1::DeliveryOutcome) -> Result<Outcome, String> {
         None => WorkResult::Fail { error: String::new() },
     };
     let result = results::convert_if_order_approval(&outcome.id, result);
-    Ok(Outcome {
+    Ok(ReportedOutcome {
         sequence: outcome.sequence,
         lease: held(v1::HeldLease {
             namespace: outcome.namespace,
@@ -304,7 +313,7 @@ pub fn aborted(result: OutcomeResult) -> Result<Response, Error> {
     match (result.verdict, result.receipt) {
         (OutcomeVerdict::NotFound, _) => Err(refused(&Refusal::NotFound)),
         (OutcomeVerdict::Refused(refusal), _) => Err(refused(&refusal)),
-        (_, Some(receipt)) => Ok(Response::Decided(Reply::Decided(receipt))),
+        (_, Some(receipt)) => Ok(Response::Decided(Reply::OutcomeDecided(receipt))),
         (verdict, None) => panic!("an abort has the verdict {verdict:?} and no receipt"),
     }
 }

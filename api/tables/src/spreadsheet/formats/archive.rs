@@ -11,15 +11,15 @@ use zip::ZipArchive;
 
 use super::damaged_file_error;
 use crate::message::{Audience, Message};
-use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, Budget, check_buffered_item_size};
+use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, FileReadBudget, check_buffered_item_size};
 
 const PARTS_MAX: u64 = 65_535;
-/// The work that is charged to the file's resource [`Budget`] for a compressed byte. Reading it takes time even if it
-/// unpacks to nothing.
+/// The work that is charged to the file's resource [`FileReadBudget`] for a compressed byte. Reading it takes time even
+/// if it unpacks to nothing.
 const WORK_PER_PACKED_BYTE: usize = 4;
 
 pub struct Archive<'a> {
-    pub budget: &'a Budget,
+    pub budget: &'a FileReadBudget,
     zip: ZipArchive<LimitedSource<'a>>,
     /// The index of each part, by its normalized name.
     parts: BTreeMap<Vec<u8>, usize>,
@@ -27,7 +27,7 @@ pub struct Archive<'a> {
 }
 
 impl<'a> Archive<'a> {
-    pub fn open(bytes: &'a [u8], budget: &'a Budget) -> Result<Self, Message> {
+    pub fn open(bytes: &'a [u8], budget: &'a FileReadBudget) -> Result<Self, Message> {
         let too_many = || {
             message!(
                 "expected at most {PARTS_MAX} parts in its archive: copy the table to a new file",
@@ -56,16 +56,16 @@ impl<'a> Archive<'a> {
     }
 
     pub fn has_part(&self, name: &str) -> bool {
-        self.find_part(name).is_some()
+        self.find_part_index(name).is_some()
     }
 
     /// Returns the index of a part.
-    pub fn find_part(&self, name: &str) -> Option<usize> {
+    pub fn find_part_index(&self, name: &str) -> Option<usize> {
         self.parts.get(&normalize_name(name.as_bytes())).copied()
     }
 
-    pub fn require_part(&self, name: &str) -> Result<usize, Message> {
-        self.find_part(name).ok_or_else(|| damaged_file_error("a workbook", format!("{name} is missing")))
+    pub fn require_part_index(&self, name: &str) -> Result<usize, Message> {
+        self.find_part_index(name).ok_or_else(|| damaged_file_error("a workbook", format!("{name} is missing")))
     }
 
     /// Returns the name of the format if the archive is clearly no workbook.
@@ -82,7 +82,7 @@ impl<'a> Archive<'a> {
 
     pub fn open_part(&mut self, index: usize) -> Result<BufReader<Part<'_>>, Message> {
         let file = self.zip.by_index(index).map_err(|error| damaged_file_error("a workbook", error))?;
-        self.budget.charge_work(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
+        self.budget.charge_cpu_work(WORK_PER_PACKED_BYTE * file.compressed_size().min(self.file_bytes) as usize)?;
         Ok(BufReader::new(Part { file: Box::new(file), budget: self.budget, buffered_item_bytes: 0 }))
     }
 }
@@ -90,7 +90,7 @@ impl<'a> Archive<'a> {
 /// The unpacked bytes of a part. Its errors are explained by [`read_error_message`].
 pub struct Part<'a> {
     file: Box<dyn Read + 'a>,
-    budget: &'a Budget,
+    budget: &'a FileReadBudget,
     buffered_item_bytes: usize,
 }
 
@@ -107,7 +107,7 @@ impl Read for Part<'_> {
         self.buffered_item_bytes += length;
         let counted = self
             .budget
-            .charge_uncompressed_bytes(length)
+            .charge_unpacked_bytes(length)
             .and_then(|()| check_buffered_item_size(self.buffered_item_bytes, "a text or tag"));
         counted.map_err(|error| io::Error::new(io::ErrorKind::QuotaExceeded, BudgetExceeded(error)))?;
         Ok(length)

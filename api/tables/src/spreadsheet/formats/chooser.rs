@@ -1,7 +1,7 @@
 //! Chooses the sheet that holds the table. Of the other sheets, only the first rows are read.
 
 use crate::message::Message;
-use crate::spreadsheet::budget::Budget;
+use crate::spreadsheet::budget::FileReadBudget;
 use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 
 const SHEETS_MAX: usize = 1_000;
@@ -10,9 +10,9 @@ const SHEETS_SHOWN_MAX: usize = 20;
 const NAME_CHARS_MAX: usize = 255;
 
 /// Receives the sheets of a file one by one, and keeps the cells of only the best one.
-pub struct SheetChooser<'a> {
+pub struct BestSheetChooser<'a> {
     /// The limits on the resources that reading the file may use.
-    pub budget: &'a Budget,
+    pub budget: &'a FileReadBudget,
     /// Whether the file is known to have several visible sheets before they are read.
     pub has_several_visible: bool,
     wanted_name: Option<&'a str>,
@@ -31,14 +31,14 @@ struct SheetSummary {
     is_candidate: bool,
 }
 
-impl<'a> SheetChooser<'a> {
+impl<'a> BestSheetChooser<'a> {
     pub fn new(
         wanted_name: Option<&'a str>,
         rows_max: usize,
         score_header: HeaderScorer<'a>,
-        budget: &'a Budget,
+        budget: &'a FileReadBudget,
     ) -> Self {
-        SheetChooser {
+        BestSheetChooser {
             budget,
             has_several_visible: false,
             wanted_name,
@@ -85,7 +85,7 @@ impl<'a> SheetChooser<'a> {
         // Comparing a text with the known headers takes longer than storing it, so it costs more of the budget than its
         // length in bytes.
         let head = sheet.rows.iter().take(HEADER_SEARCH_ROWS).flat_map(|row| row.filled_cells());
-        self.budget.charge_work(head.map(|text| 16 + 4 * text.len().min(1_000)).sum())?;
+        self.budget.charge_cpu_work(head.map(|text| 16 + 4 * text.len().min(1_000)).sum())?;
         self.budget.check_work_left()?;
         let is_hidden = sheet.is_hidden;
         let is_empty = sheet.rows.is_empty() && sheet.error.is_none();
@@ -137,7 +137,7 @@ impl<'a> SheetChooser<'a> {
 
     /// Returns whether the user named this sheet, or `None` if the user named none.
     fn is_wanted(&self, name: &str) -> Option<bool> {
-        let normalize = |name: &str| input::text::normalize_line(truncate_name(name)).to_lowercase();
+        let normalize = |name: &str| input::text::normalize_single_line(truncate_name(name)).to_lowercase();
         self.wanted_name.map(|wanted_name| normalize(wanted_name) == normalize(name))
     }
 }
@@ -161,7 +161,7 @@ fn list_names(names: &[&str]) -> Message {
     let first = &names[..names.len().min(SHEETS_SHOWN_MAX)];
     let omitted = names.len().saturating_sub(SHEETS_SHOWN_MAX);
     match omitted {
-        0 => Message::verbatim(format!("{first:?}")),
+        0 => Message::for_all_audiences(format!("{first:?}")),
         _ => message!("{first:?} and {omitted} more", "{first:?} 외 {omitted}개"),
     }
 }

@@ -5,8 +5,8 @@ use std::borrow::Cow;
 use csv_core::ReadFieldResult;
 
 use crate::message::Message;
-use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, Budget};
-use crate::spreadsheet::row::{CellContent, Row, trim_visible};
+use crate::spreadsheet::budget::{BUFFERED_ITEM_BYTES_MAX, FileReadBudget};
+use crate::spreadsheet::row::{CellContent, Row, trim_or_empty_if_invisible};
 use crate::spreadsheet::sheet::{HEADER_SEARCH_ROWS, HeaderScorer, Sheet};
 
 /// The width of a sheet in Excel, which may save that many empty cells in a line.
@@ -17,7 +17,7 @@ pub fn read<'a>(
     text: &str,
     rows_max: usize,
     score_header: HeaderScorer<'_>,
-    budget: &'a Budget,
+    budget: &'a FileReadBudget,
 ) -> Result<Sheet<'a>, Message> {
     let first_rows =
         |separator: u8| rows(text, separator).take(HEADER_SEARCH_ROWS).map_while(Result::ok).collect::<Vec<_>>();
@@ -66,9 +66,9 @@ impl CsvRowReader<'_> {
                 if column == CELLS_MAX {
                     return Err(message!("expected at most {CELLS_MAX} columns", "열이 {CELLS_MAX}개를 넘습니다."));
                 }
-                has_text = has_text || !trim_visible(&cell).is_empty();
+                has_text = has_text || !trim_or_empty_if_invisible(&cell).is_empty();
                 has_line_break |= cell.contains('\n');
-                row.set(column, CellContent::Inline(trim_visible(&strip_leftover_quotes(&cell))));
+                row.set(column, CellContent::Inline(trim_or_empty_if_invisible(&strip_leftover_quotes(&cell))));
                 is_row_complete = ends_row;
             }
             if has_text {

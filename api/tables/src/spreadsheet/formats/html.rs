@@ -1,6 +1,6 @@
 //! Reads the tables of a web page, which many admin sites export under the name `.xls`. Each table is a sheet.
 
-use super::chooser::SheetChooser;
+use super::chooser::BestSheetChooser;
 use super::unsupported_format_error;
 use super::xml::unescaped;
 use crate::message::Message;
@@ -13,7 +13,7 @@ const ENTITIES: [(&str, &str); 12] = [
     ("&rdquo;", "”"), ("&ndash;", "–"), ("&mdash;", "—"), ("&times;", "×"), ("&copy;", "©"), ("&reg;", "®"),
 ];
 
-pub fn read(page: &str, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+pub fn read(page: &str, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     // The same text at the same offsets, for matching names.
     let lowercase_page = page.to_ascii_lowercase();
     let mut offset = 0;

@@ -1,8 +1,8 @@
 //! Detects the format of a file, and reads the sheet that holds the table.
 //!
-//! Each reader streams its format into a `Sheet`, and charges the file's `Budget` of memory and work for whatever else
-//! it keeps or repeats. It skips what a table does not need, such as formulas, fonts and defined names. No spreadsheet
-//! library is used, because a library would load all of those without a limit.
+//! Each reader streams its format into a `Sheet`, and charges the file's `FileReadBudget` of memory and work for
+//! whatever else it keeps or repeats. It skips what a table does not need, such as formulas, fonts and defined names.
+//! No spreadsheet library is used, because a library would load all of those without a limit.
 
 mod archive;
 mod chooser;
@@ -12,11 +12,11 @@ mod html;
 mod ods;
 mod xml;
 
-use super::budget::Budget;
+use super::budget::FileReadBudget;
 use super::sheet::{HeaderScorer, Sheet};
 use crate::message::Message;
 use archive::Archive;
-use chooser::SheetChooser;
+use chooser::BestSheetChooser;
 
 /// Returns the sheet named `sheet_name`, or else the only visible one that has a header.
 pub fn read<'a>(
@@ -24,9 +24,9 @@ pub fn read<'a>(
     sheet_name: Option<&'a str>,
     rows_max: usize,
     score_header: HeaderScorer<'a>,
-    budget: &'a Budget,
+    budget: &'a FileReadBudget,
 ) -> Result<Sheet<'a>, Message> {
-    let mut chooser = SheetChooser::new(sheet_name, rows_max, score_header, budget);
+    let mut chooser = BestSheetChooser::new(sheet_name, rows_max, score_header, budget);
     // xlsx, xlsb and ods files start with the signature of a zip archive, and xls files with that of a compound file.
     if bytes.starts_with(b"PK\x03\x04") {
         let mut archive = Archive::open(bytes, budget)?;

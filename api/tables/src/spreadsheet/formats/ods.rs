@@ -6,12 +6,12 @@ use jiff::SignedDuration;
 use quick_xml::events::BytesStart;
 
 use super::archive::Archive;
-use super::chooser::SheetChooser;
+use super::chooser::BestSheetChooser;
 use super::excel::{format_hh_mm_ss, number_text};
 use super::xml::{self, XmlEvent, attribute};
 use crate::message::Message;
-use crate::spreadsheet::cell::NOT_CALCULATED;
-use crate::spreadsheet::row::trim_visible;
+use crate::spreadsheet::cell::UNCALCULATED_FORMULA_TEXT;
+use crate::spreadsheet::row::trim_or_empty_if_invisible;
 use crate::spreadsheet::sheet::{COLUMNS_MAX, Sheet};
 
 /// The limit on the text of a cell, far above that of a payload. The format stores a run of spaces as a count, so a
@@ -22,7 +22,7 @@ const STYLE_BYTES: usize = 128;
 
 /// Returns whether an archive is an ods file with a password. Other formats have no manifest.
 pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
-    let Some(manifest) = archive.find_part("META-INF/manifest.xml") else { return false };
+    let Some(manifest) = archive.find_part_index("META-INF/manifest.xml") else { return false };
     let mut has_encryption_data = false;
     // Errors are ignored, because the table can be read even if the manifest is damaged.
     let _ = xml::walk(archive, manifest, |event| {
@@ -32,13 +32,13 @@ pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
     has_encryption_data
 }
 
-pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     let mut style = None;
     let mut hidden_styles = BTreeSet::new();
     let mut open_sheet = None::<(Sheet<'_>, SheetReader)>;
     // A drawing in a sheet may have tables of its own.
     let mut depth = 0;
-    let content = archive.require_part("content.xml")?;
+    let content = archive.require_part_index("content.xml")?;
     xml::walk(archive, content, |event| {
         depth += i32::from(matches!(event, XmlEvent::Start("table", _)))
             - i32::from(matches!(event, XmlEvent::End("table")));
@@ -113,7 +113,7 @@ impl SheetReader {
             // `<text:s text:c="N"/>` stands for N spaces.
             XmlEvent::Start("s", spaces) => {
                 let spaces = CELL_BYTES_MAX.min(count_attribute(spaces, "c") as usize);
-                sheet.budget.charge_work(spaces)?;
+                sheet.budget.charge_cpu_work(spaces)?;
                 self.displayed_text += &" ".repeat(spaces);
             }
             XmlEvent::Start("tab", _) => self.displayed_text.push('\t'),
@@ -134,10 +134,10 @@ impl SheetReader {
         // A formula that was calculated has a value type or a paragraph, even if its result is empty.
         let has_result = !self.displayed_text.is_empty() || attribute(&cell, "value-type").is_some();
         let text = match attribute(&cell, "formula") {
-            Some(_) if !has_result => NOT_CALCULATED.to_owned(),
+            Some(_) if !has_result => UNCALCULATED_FORMULA_TEXT.to_owned(),
             _ => cell_text(&cell, self.displayed_text.trim_end_matches('\n')),
         };
-        let text = trim_visible(&text);
+        let text = trim_or_empty_if_invisible(&text);
         let end = self.column.saturating_add(count_attribute(&cell, "number-columns-repeated"));
         if !text.is_empty() {
             if end > COLUMNS_MAX {

@@ -27,7 +27,7 @@ pub enum XmlEvent<'a> {
 /// `mc:Choice`, and without them in `mc:Fallback`. Only the latter are visited.
 pub fn walk(
     archive: &mut Archive<'_>,
-    part: usize,
+    part_index: usize,
     mut visit: impl FnMut(XmlEvent<'_>) -> Result<(), Message>,
 ) -> Result<(), Message> {
     let mut open_choices = 0;
@@ -41,7 +41,7 @@ pub fn walk(
         Ok(())
     };
     let malformed = |error: &dyn std::fmt::Display| damaged_file_error("a workbook", error);
-    let mut reader = quick_xml::Reader::from_reader(archive.open_part(part)?);
+    let mut reader = quick_xml::Reader::from_reader(archive.open_part(part_index)?);
     reader.config_mut().expand_empty_elements = true;
     let mut buffer = Vec::new();
     let mut depth = 0;

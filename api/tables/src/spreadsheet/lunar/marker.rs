@@ -5,7 +5,7 @@
 //! family names and everyday words, so they alone do not make a column a marker.
 
 use input::lunar_formats;
-use input::text::{normalize_ascii, to_nfc};
+use input::text::{fold_lookalikes_and_trim, to_nfc};
 
 use crate::message::Message;
 use crate::spreadsheet::{Row, normalize_header};
@@ -90,21 +90,21 @@ impl CalendarMark {
 
 /// How well a header fits a column of markers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum HeaderFit {
+pub enum MarkerLikelihood {
     /// It speaks only of the calendar, or has no subject.
-    Good,
+    Likely,
     /// It has another subject, but it or the values clearly speak of the calendar.
     Doubtful,
     /// It has another subject, which explains the values too. Under 검사결과 (test result), 음 and 양 mean negative and
     /// positive.
-    Poor,
+    Unlikely,
 }
 
 pub struct MarkerColumn {
     pub index: usize,
     pub header: String,
     pub subject: MarkerSubject,
-    pub header_fit: HeaderFit,
+    pub likelihood: MarkerLikelihood,
     /// The meaning of a cell with `-`. In a column that uses `+` for solar dates, it marks a lunar date. Otherwise it
     /// counts as an empty cell, or is invalid (`None`).
     dash_mark: Option<CalendarMark>,
@@ -121,7 +121,7 @@ impl MarkerColumn {
         is_user_mapped: bool,
     ) -> Option<MarkerColumn> {
         let values = || rows.iter().map(|row| row.cell(index)).filter(|text| !text.is_empty());
-        let is_sign = |text: &str| text.len() <= 3 && matches!(normalize_ascii(text).as_str(), "+" | "-");
+        let is_sign = |text: &str| text.len() <= 3 && matches!(fold_lookalikes_and_trim(text).as_str(), "+" | "-");
         let has_plus = || values().any(|text| matches!(text, "+" | "＋"));
         let has_signs = || values().all(is_sign) && has_plus();
         let has_letters = || values().all(|text| matches!(text, "L" | "S" | "l" | "s"));
@@ -136,29 +136,31 @@ impl MarkerColumn {
             .filter(|_| !matches!(normalized.as_str(), "양" | "평"))
             .and_then(|calendar_words| subject_of(&calendar_words));
         let (subject, fit) = match header_subject {
-            Some(subject) => (subject, HeaderFit::Good),
-            None if is_user_mapped && has_plus() => (MarkerSubject::Calendar, HeaderFit::Good),
-            None if is_user_mapped => (mentioned_subject(&normalized).unwrap_or(MarkerSubject::Lunar), HeaderFit::Good),
+            Some(subject) => (subject, MarkerLikelihood::Likely),
+            None if is_user_mapped && has_plus() => (MarkerSubject::Calendar, MarkerLikelihood::Likely),
+            None if is_user_mapped => {
+                (mentioned_subject(&normalized).unwrap_or(MarkerSubject::Lunar), MarkerLikelihood::Likely)
+            }
             None if !SURNAME_HEADERS.contains(&normalized.as_str()) && has_lunar_words(values) => {
                 let is_clear = || mentioned_subject(&normalized).is_some() || values().any(mentions_lunar);
                 let fit = if is_neutral {
-                    HeaderFit::Good
+                    MarkerLikelihood::Likely
                 } else if is_clear() {
-                    HeaderFit::Doubtful
+                    MarkerLikelihood::Doubtful
                 } else {
-                    HeaderFit::Poor
+                    MarkerLikelihood::Unlikely
                 };
                 (MarkerSubject::Remark, fit)
             }
             None if is_neutral && (is_personal_date(header) || is_personal_date(date_header)) && has_signs() => {
-                (MarkerSubject::Calendar, HeaderFit::Good)
+                (MarkerSubject::Calendar, MarkerLikelihood::Likely)
             }
             None if is_neutral && (normalized.contains("calendar") || normalized.contains("달력")) && has_letters() => {
-                (MarkerSubject::Calendar, HeaderFit::Good)
+                (MarkerSubject::Calendar, MarkerLikelihood::Likely)
             }
             None => (
                 mentioned_subject(&normalized).filter(|_| values().any(|text| parse_yes_or_no(text) == Some(true)))?,
-                HeaderFit::Doubtful,
+                MarkerLikelihood::Doubtful,
             ),
         };
         let dash_mark = match subject {
@@ -171,7 +173,7 @@ impl MarkerColumn {
         // A column 양력 with dates is an ordinary column.
         let has_dates = || values().any(|text| text.bytes().filter(u8::is_ascii_digit).count() > 1);
         let is_marker = subject != MarkerSubject::Solar || is_user_mapped || !has_dates();
-        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, header_fit: fit, dash_mark })
+        is_marker.then(|| MarkerColumn { index, header: header.to_owned(), subject, likelihood: fit, dash_mark })
     }
 
     /// Returns the meaning of a cell, or `None` if it has none or several.
@@ -183,7 +185,7 @@ impl MarkerColumn {
         if let Some(mark) = mark_of_words(text) {
             return Some(mark);
         }
-        match (self.subject, normalize_ascii(text).to_lowercase().as_str()) {
+        match (self.subject, fold_lookalikes_and_trim(text).to_lowercase().as_str()) {
             (_, "-") => self.dash_mark,
             (MarkerSubject::Remark, _) => (!mentions_lunar(text)).then(CalendarMark::default),
             (MarkerSubject::Calendar, "+") | (MarkerSubject::Calendar | MarkerSubject::Lunar, "s") => {
@@ -324,7 +326,7 @@ fn mark_of_date(text: &str) -> Option<CalendarMark> {
 }
 
 fn parse_yes_or_no(text: &str) -> Option<bool> {
-    let text = normalize_ascii(&to_nfc(text)).to_lowercase().replace(' ', "");
+    let text = fold_lookalikes_and_trim(&to_nfc(text)).to_lowercase().replace(' ', "");
     [(&YES[..], true), (&NO[..], false)]
         .iter()
         .find(|(spellings, _)| spellings.contains(&text.as_str()))

@@ -18,10 +18,10 @@ use input::date_formats::DateOrder;
 use input::lunar;
 use input::lunar_formats::{self, is_lunar_header};
 
-use super::{Column, Field, Record, Row, Table, cell, normalize_header};
+use super::{Column, Field, Row, RowByField, Table, cell, normalize_header};
 use crate::message::{Message, warning_with_list};
 use crate::text::{escape_controls, truncate_to_width};
-use marker::{CalendarMark, HeaderFit, MarkerColumn, MarkerSubject, is_personal_date, mentions_lunar};
+use marker::{CalendarMark, MarkerColumn, MarkerLikelihood, MarkerSubject, is_personal_date, mentions_lunar};
 
 /// The prefixes that make a date lunar for [`lunar_formats`].
 const LUNAR_PREFIX: &str = "lunar ";
@@ -186,7 +186,7 @@ impl LunarColumns {
     }
 
     /// Returns the headers of the columns that are applied to the dates.
-    pub fn headers(&self) -> Vec<&str> {
+    pub fn applied_marker_headers(&self) -> Vec<&str> {
         self.markers.iter().map(|marker| marker.header.as_str()).collect()
     }
 
@@ -213,7 +213,7 @@ impl LunarColumns {
     /// The prefix is empty for a solar date, and both are empty if there is no date.
     pub fn prefix_and_date<'a, F: Field>(
         &self,
-        record: &Record<'a, F>,
+        record: &RowByField<'a, F>,
         field: F,
     ) -> Result<(&'static str, &'a str), String> {
         // This call only rejects an unusable cell, such as a number that has lost digits.
@@ -325,9 +325,9 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
 
     // Dates that are declared as solar have been converted already.
     let is_converted = is_solar && !marker_has_dates() || names_other_date && (is_send_date || marker_has_dates());
-    if is_converted || marker.header_fit == HeaderFit::Poor && !is_date_personal {
+    if is_converted || marker.likelihood == MarkerLikelihood::Unlikely && !is_date_personal {
         MarkerTarget::OtherColumn
-    } else if marker.header_fit != HeaderFit::Good {
+    } else if marker.likelihood != MarkerLikelihood::Likely {
         MarkerTarget::Unclear
     } else if date_name.len() > 2 && name.contains(&date_name) {
         MarkerTarget::DateColumn

@@ -16,7 +16,7 @@ use proto::gift::v1::{
     CancelGiftRequest, EditGiftRequest, GetGiftRequest, Gift, GiftReceipt, GiftState, ListAttentionRequest,
     ListGiftsRequest, OpenGiftRequest, ResolveGiftRequest, SearchGiftsRequest, WatchGiftRequest,
 };
-use tables::events::to_english;
+use tables::events::to_plain_english;
 
 use crate::common::failure::Failure;
 use crate::common::output::{Format, LABEL_WIDTH, warn};
@@ -178,7 +178,8 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         GiftSubcommand::Summary { due } => summary::run(context, due).await,
         // Prefer ListGifts to SearchGifts here, because nodes of release 0.1.0 support it too.
         GiftSubcommand::List { sender: Some(sender_id), shop: None, day: None, limit } => {
-            let request = ListGiftsRequest { sender_id, page_size: paging::page_size(limit), ..Default::default() };
+            let request =
+                ListGiftsRequest { sender_id, page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let gifts = context.client.list_all_gifts(request);
             paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
         }
@@ -190,7 +191,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
                 shop: shop.unwrap_or_default(),
                 send_from: time_on_day("00:00")?,
                 send_to: time_on_day("24:00")?,
-                page_size: paging::page_size(limit),
+                page_size: paging::page_size_for_limit(limit),
                 ..Default::default()
             };
             let gifts = context.client.search_all_gifts(request);
@@ -216,7 +217,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
         GiftSubcommand::Open { link } => open(context, &link).await,
         GiftSubcommand::Redeem(options) => redeem::run(context, options).await,
         GiftSubcommand::Attention { limit } => {
-            let request = ListAttentionRequest { page_size: paging::page_size(limit), ..Default::default() };
+            let request = ListAttentionRequest { page_size: paging::page_size_for_limit(limit), ..Default::default() };
             let gifts = context.client.list_all_attention(request);
             paging::print_stream(&mut context.out, "gifts", gifts, limit, show::review_table).await.map(|()| 0)
         }
@@ -228,7 +229,7 @@ pub async fn run(context: &mut Context, subcommand: GiftSubcommand) -> Result<u8
                 (true, false) => "was used",
                 (false, _) => "was not sent, which refunds it,",
             };
-            confirm.ask(&format!("recording that {} {outcome}", escape_controls(&id)))?;
+            confirm.require_confirmation(&format!("recording that {} {outcome}", escape_controls(&id)))?;
             let request = ResolveGiftRequest { gift_id: id, was_sent, operator, shop, ..Default::default() };
             let gift = context.client.resolve_gift(request).await?;
             context
@@ -313,7 +314,7 @@ async fn watch(context: &mut Context, id: String, sender: SenderCheck, count: u6
             continue;
         }
         let last_event = gift.events.last().cloned().unwrap_or_default();
-        let event_text = truncate_to_width(&escape_controls(&to_english(&last_event.what)), 100);
+        let event_text = truncate_to_width(&escape_controls(&to_plain_english(&last_event.what)), 100);
         let line = format!("{:<20} {:<15} {event_text}", timestamp::format(last_event.at), show::state_name(&gift));
         context.out.write_line(line.trim_end())?;
         context.out.flush()?;
@@ -340,7 +341,7 @@ async fn open(context: &mut Context, link: &str) -> Result<u8, Failure> {
 
 /// Returns the token at the end of a link.
 fn link_token(link: &str) -> Result<String, Failure> {
-    let token = input::link::token_from_url(link);
+    let token = input::link::trimmed_last_path_segment(link);
     if token.is_empty() {
         return Err(Failure::usage("LINK", "expected a link to a gift, or its last part", "https://…/g/…"));
     }
@@ -351,7 +352,7 @@ fn link_token(link: &str) -> Result<String, Failure> {
 fn print_with_history(context: &mut Context, gift: &Gift) -> Result<u8, Failure> {
     context.out.print_json_or_fields(gift, &show::detail_fields(gift))?;
     if !context.out.is_json() {
-        context.out.write_table_section(&show::history_table(&gift.events))?;
+        context.out.append_table_unless_empty(&show::history_table(&gift.events))?;
     }
     Ok(0)
 }

@@ -45,7 +45,7 @@ pub struct RetentionOptions {
 
 pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, Failure> {
     let EraseOptions { person, reason, confirm } = options;
-    confirm.ask("erasing a person from gifts")?;
+    confirm.require_confirmation("erasing a person from gifts")?;
     let mut request = EraseGiftDataRequest {
         sender_id: person.sender.unwrap_or_default(),
         recipient_address: person.recipient.unwrap_or_default(),
@@ -72,7 +72,9 @@ pub async fn erase(context: &mut Context, options: EraseOptions) -> Result<u8, F
 pub async fn show_or_set_retention(context: &mut Context, options: RetentionOptions) -> Result<u8, Failure> {
     if let Some(days) = options.keep_days {
         let namespace = &context.namespace;
-        options.confirm.ask(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
+        options
+            .confirm
+            .require_confirmation(&format!("deleting the gifts of {namespace} that ended more than {days} days ago"))?;
     }
     // In the API, 0 days means forever.
     if let Some(keep_days) = options.keep_days.or(options.forever.then_some(0)) {

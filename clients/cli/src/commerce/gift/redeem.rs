@@ -67,7 +67,7 @@ fn read_terminal_secret(file: Option<&Path>, from_environment: Option<String>) -
             return Err(usage_error("--terminal", message));
         }
     };
-    match input::text::normalize_ascii(&text).as_str() {
+    match input::text::fold_lookalikes_and_trim(&text).as_str() {
         "" => Err(usage_error(argument, "there is no secret in it".to_owned())),
         secret => Ok(secret.to_owned()),
     }

@@ -49,7 +49,7 @@ pub struct RefundOptions {
 }
 
 pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {
-    let request = FindGiftsRequest { phone, page_size: paging::page_size(limit), ..Default::default() };
+    let request = FindGiftsRequest { phone, page_size: paging::page_size_for_limit(limit), ..Default::default() };
     let gifts = context.client.find_all_gifts(request);
     paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
 }
@@ -63,7 +63,7 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
     // An older server does not know the field `phone`.
     if corrects_phone && !response.corrected {
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
-        return Err(failure.with_default_hint(UPGRADE_HINT));
+        return Err(failure.with_hint_if_missing(UPGRADE_HINT));
     }
     // `replayed` means that an earlier call had the same request id, so this one changed nothing.
     let outcome = match (corrects_phone, response.replayed) {
@@ -82,7 +82,7 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
 pub async fn refund(context: &mut Context, options: RefundOptions) -> Result<u8, Failure> {
     let RefundOptions { id, expected, reason, confirm } = options;
     let shown_id = escape_controls(&id);
-    confirm.ask(&format!("taking {shown_id} back from its recipient and refunding it"))?;
+    confirm.require_confirmation(&format!("taking {shown_id} back from its recipient and refunding it"))?;
     let reason = reason.unwrap_or_default();
     let request = RefundGiftRequest { gift_id: id, expected_version: expected, reason, ..Default::default() };
     let response = context.client.refund_gift(request).await?;

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::statement::{self, Amounts, ListedPayment, Statement};
 use super::{repair, toss};
-use crate::common::failure::{EXIT_PARTIAL, Failure, none_if_not_found};
+use crate::common::failure::{EXIT_PARTIAL_OR_UNHEALTHY, Failure, none_if_not_found};
 use crate::common::output::{print_note, warn};
 use crate::common::table::{Table, escape_controls};
 use crate::common::{Context, text_file, when};
@@ -103,7 +103,7 @@ pub async fn run(context: &mut Context, options: &CompareOptions) -> Result<u8, 
     }
     discrepancies.sort_by_key(|discrepancy| discrepancy.name == FOREIGN_ORDER_ID.0);
     print(context, &discrepancies, provider_payments.len())?;
-    Ok(if discrepancies.is_empty() { 0 } else { EXIT_PARTIAL })
+    Ok(if discrepancies.is_empty() { 0 } else { EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
 /// A payment on which the provider and the ledger disagree.
@@ -187,7 +187,7 @@ struct OrderIdOwnership<'a> {
 
 impl<'a> OrderIdOwnership<'a> {
     async fn find(client: &Client, statement: &'a Statement, gift_prefixes: &'a [String]) -> Result<Self, Failure> {
-        let owns_all = !statement.covers_whole_account && gift_prefixes.is_empty();
+        let owns_all = !statement.covers_whole_merchant_account && gift_prefixes.is_empty();
         let mut ownership = OrderIdOwnership { owns_all, gift_prefixes, sales: BTreeSet::new() };
         if owns_all {
             return Ok(ownership);

@@ -29,7 +29,7 @@ pub async fn run(context: &mut Context, options: ListOptions) -> Result<u8, Fail
         (_, true) => PaymentState::InProgress,
         _ => PaymentState::Unspecified,
     };
-    let limit = paging::items_max(options.limit);
+    let limit = paging::unlimited_if_zero(options.limit);
     let sale_id = options.sale.unwrap_or_default();
     let mut request = ListPaymentsRequest { state: state.into(), sale_id, page_size: 1_000, ..Default::default() };
     let mut payments = Vec::new();

@@ -123,7 +123,8 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
             } else {
                 "was captured"
             };
-            confirm.ask(&format!("recording that the payment of {} {outcome}", escape_controls(&id)))?;
+            confirm
+                .require_confirmation(&format!("recording that the payment of {} {outcome}", escape_controls(&id)))?;
             let request = ResolvePaymentRequest {
                 id,
                 was_captured: !resolution.not_captured,
@@ -135,7 +136,7 @@ pub async fn run(context: &mut Context, subcommand: PaymentSubcommand) -> Result
             let payment = context.client.resolve_payment(request).await.map_err(Failure::from).map_err(|failure| {
                 let hint = "`bosingak payment get ID`; one without a result can be resolved ten minutes after it began \
                             (an order), or after a day (a gift)";
-                if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_default_hint(hint) } else { failure }
+                if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_hint_if_missing(hint) } else { failure }
             })?;
             print_state(context, &payment)
         }
@@ -192,7 +193,7 @@ async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: boo
             context.out.write_line(&alarm)?;
         }
     }
-    Ok(if report.difference_won == 0 { 0 } else { failure::EXIT_PARTIAL })
+    Ok(if report.difference_won == 0 { 0 } else { failure::EXIT_PARTIAL_OR_UNHEALTHY })
 }
 
 /// Returns a table of the ledger's accounts. Money is held for gifts that are not sent yet, in transit while a gift is

@@ -17,10 +17,10 @@ pub(super) async fn run(
     let before = context.client.get_payment(GetPaymentRequest { id: request.id.clone(), ..Default::default() }).await?;
     // Nodes of release 0.3.0 report no amount.
     let amount = if before.owed_won == 0 { "the failed refund".to_owned() } else { money::format_won(before.owed_won) };
-    confirm.ask(&format!("recording that you pay {amount} of {id} by other means"))?;
+    confirm.require_confirmation(&format!("recording that you pay {amount} of {id} by other means"))?;
     let after = context.client.resolve_refund(request).await.map_err(Failure::from).map_err(|failure| {
         let hint = "`bosingak payment get ID`, and pay nothing: the refund may be in progress, or recorded already";
-        if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_default_hint(hint) } else { failure }
+        if failure.exit_code() == failure::EXIT_CONFLICT { failure.with_hint_if_missing(hint) } else { failure }
     })?;
     if let won @ 1.. = after.refunded_won.saturating_sub(before.refunded_won) {
         print_note(

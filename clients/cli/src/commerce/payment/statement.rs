@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use tables::spreadsheet::{Field, ReadOptions, Record, Table, normalize_header};
+use tables::spreadsheet::{Field, ReadOptions, RowByField, Table, normalize_header};
 
 use super::transactions::{self, TransactionRow};
 
@@ -37,7 +37,7 @@ pub struct Statement {
     /// The payments by order id.
     pub payments: BTreeMap<String, ListedPayment>,
     /// Whether it is a list of transactions, which covers the whole merchant account.
-    pub covers_whole_account: bool,
+    pub covers_whole_merchant_account: bool,
     /// Whether it ends with a full page, so that more pages probably exist.
     pub may_be_truncated: bool,
     /// The parts of the file that were not read.
@@ -157,20 +157,20 @@ fn read_payments(table: &Table<StatementField>, refund_field: StatementField) ->
 
 /// Returns the text of a field. Fails if the row ends before it, because a truncated row would otherwise look like a
 /// payment without a refund.
-fn field_text<'a>(row: &Record<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
+fn field_text<'a>(row: &RowByField<'a, StatementField>, field: StatementField) -> Result<&'a str, String> {
     if row.csv_line_ends_before(field) { Err("it has fewer cells than the header".to_owned()) } else { row.text(field) }
 }
 
-fn order_id(row: &Record<'_, StatementField>) -> Result<String, String> {
+fn order_id(row: &RowByField<'_, StatementField>) -> Result<String, String> {
     let is_id = |id: &String| (1..=128).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic());
     row.parse_field(StatementField::OrderId, "the id of a gift or SALE=ORDER", |id| {
-        Some(input::text::normalize_ascii(id)).filter(is_id)
+        Some(input::text::fold_lookalikes_and_trim(id)).filter(is_id)
     })
 }
 
-fn parse_won(row: &Record<'_, StatementField>, field: StatementField) -> Result<u64, String> {
+fn parse_won(row: &RowByField<'_, StatementField>, field: StatementField) -> Result<u64, String> {
     // An amount that is merged over several rows counts once.
-    if row.is_merged(field) {
+    if row.continues_merged_cell(field) {
         return Ok(0);
     }
     // Spreadsheets show refunds with a minus.

@@ -69,7 +69,7 @@ pub fn sum_by_order(rows: impl IntoIterator<Item = TransactionRow>) -> Result<St
         sum.is_other_currency |= won.is_none();
     }
     let payments = sums.into_iter().map(|(id, sum)| (id, to_payment(&sum))).collect();
-    Ok(Statement { payments, covers_whole_account: true, ..Statement::default() })
+    Ok(Statement { payments, covers_whole_merchant_account: true, ..Statement::default() })
 }
 
 fn to_payment(sum: &OrderTotals) -> ListedPayment {

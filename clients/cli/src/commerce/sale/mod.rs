@@ -100,7 +100,7 @@ pub async fn run(context: &mut Context, subcommand: SaleSubcommand) -> Result<u8
         SaleSubcommand::Update(options) => Some(update::run(context, *options).await?),
         SaleSubcommand::Get { id } => Some(get_sale(&context.client, &id).await?),
         SaleSubcommand::Open { id, closes } => {
-            let (closes_at, closes_at_local) = settings::parse_time("--closes", closes.as_deref())?;
+            let (closes_at, closes_at_local) = settings::parse_absolute_or_local_time("--closes", closes.as_deref())?;
             let request = OpenSaleRequest { sale_id: id, closes_at, closes_at_local, ..Default::default() };
             context.client.send(request).await?.sale
         }
@@ -145,7 +145,7 @@ fn validate_item_ids(sale: &Sale, ids: &[String]) -> Result<Vec<String>, Failure
 }
 
 /// Returns the ids of the items of a show. As in `sale shows`, an item without a show counts as a show by itself.
-fn items_of_show(sale: &Sale, option_name: &str, show: &str) -> Result<Vec<String>, Failure> {
+fn item_ids_of_show(sale: &Sale, option_name: &str, show: &str) -> Result<Vec<String>, Failure> {
     let price_classes = sale.items.iter().filter(|item| !show.is_empty() && item.show == show);
     let mut ids: Vec<String> = price_classes.map(|item| item.id.clone()).collect();
     if ids.is_empty() && sale.items.iter().any(|item| item.show.is_empty() && item.id == show) {

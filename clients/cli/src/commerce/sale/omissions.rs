@@ -43,7 +43,7 @@ const OMISSION_RULES: OmissionRules = OmissionRules {
         ("spentPercent", "60"),
         ("expiredPercent", "90"),
     ],
-    grouping_messages: &["cancelTerms"],
+    messages_absent_if_empty: &["cancelTerms"],
 };
 
 /// The settings whose option has another name than their field.

@@ -5,8 +5,8 @@ use proto::sale::v1::{
     GetOrderRequest, ListOrdersRequest, Order, OrderEvent, OrderState, PayOrderRequest, PlaceOrderRequest, Voucher,
     WatchOrderRequest,
 };
-use tables::events::to_english;
-pub(super) use tables::orders::{is_used, order_state};
+use tables::events::to_plain_english;
+pub(super) use tables::orders::{is_voucher_used, order_state_name};
 
 use super::{export, print_note_if_truncated, refund};
 use crate::common::failure::Failure;
@@ -196,8 +196,12 @@ async fn watch(context: &mut Context, sale_id: String, order_id: String) -> Resu
             let (time, event_text) =
                 order.events.last().map_or((order.placed, "placed"), |event| (event.at, &event.what));
             let reason = if order.rejection.is_empty() { String::new() } else { format!(": {}", order.rejection) };
-            let event_text = escape_controls(&format!("{}{reason}", to_english(event_text)));
-            context.out.write_line(&format!("{} {}: {event_text}", timestamp::format(time), order_state(&order)))?;
+            let event_text = escape_controls(&format!("{}{reason}", to_plain_english(event_text)));
+            context.out.write_line(&format!(
+                "{} {}: {event_text}",
+                timestamp::format(time),
+                order_state_name(&order)
+            ))?;
             context.out.flush()?;
         }
     }
@@ -241,7 +245,7 @@ fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
             let until = timestamp::format_with_relative(order.expires_at);
             format!("{units} of {item} for {user} to be paid until {until}: {}", money::format_won(order.price_won))
         }
-        _ => format!("{units} of {item} for {user}: {}", order_state(order)),
+        _ => format!("{units} of {item} for {user}: {}", order_state_name(order)),
     };
     context.out.write_line(&format!("{id}: {summary}"))?;
     if order.refund_won > 0 {
@@ -261,14 +265,14 @@ fn print_text(context: &mut Context, order: &Order) -> Result<(), Failure> {
             .out
             .write_line(&format!("Its id at the payment provider: {}", escape_controls(&order.payment_order_id)))?;
     }
-    context.out.write_table_section(&history_table(&order.events))?;
-    context.out.write_table_section(&voucher_table(&order.vouchers))
+    context.out.append_table_unless_empty(&history_table(&order.events))?;
+    context.out.append_table_unless_empty(&voucher_table(&order.vouchers))
 }
 
 fn history_table(events: &[OrderEvent]) -> Table {
     let mut table = Table::new(&["AT", "WHAT"]);
     for event in events {
-        table.add_row([timestamp::format(event.at), to_english(&event.what)]);
+        table.add_row([timestamp::format(event.at), to_plain_english(&event.what)]);
     }
     table
 }
@@ -278,12 +282,12 @@ fn voucher_table(vouchers: &[Voucher]) -> Table {
     for voucher in vouchers {
         // `holder_id` is set only if the voucher was passed to another user. The order then omits its code.
         let code = match voucher.holder_id.as_str() {
-            "" => grouped_code(&voucher.code),
+            "" => format_code_in_groups(&voucher.code),
             holder => format!("passed to {holder}"),
         };
         table.add_row([
             code,
-            voucher_state(voucher),
+            voucher_state_name(voucher),
             timestamp::format_with_relative(voucher.expires_at),
             seat_or_balance(voucher),
         ]);
@@ -301,13 +305,13 @@ pub(super) fn seat_or_balance(voucher: &Voucher) -> String {
 }
 
 /// Splits a code into groups of four, which are easier to read aloud.
-pub(super) fn grouped_code(code: &str) -> String {
+pub(super) fn format_code_in_groups(code: &str) -> String {
     let letters: Vec<char> = code.chars().collect();
     letters.chunks(4).map(String::from_iter).collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the state of a voucher as a lowercase word.
-pub(super) fn voucher_state(voucher: &Voucher) -> String {
+pub(super) fn voucher_state_name(voucher: &Voucher) -> String {
     voucher.state().as_str_name().trim_start_matches("VOUCHER_STATE_").to_lowercase()
 }
 
@@ -348,7 +352,7 @@ fn table(orders: &[Order]) -> Table {
             order.item_id.clone(),
             order.user_id.clone(),
             order.units.to_string(),
-            order_state(order),
+            order_state_name(order),
             timestamp::format(order.placed),
         ]);
     }

@@ -13,17 +13,17 @@ use crate::common::table::escape_controls;
 use crate::common::{Confirm, timestamp, when};
 
 /// Asks only on a terminal. A script gets the server's warning afterwards.
-pub(super) fn confirm_later_dates(
+pub(super) fn ask_to_confirm_postponement(
     confirm: Confirm,
     format: Format,
     before: &Sale,
     after: &Sale,
 ) -> Result<(), Failure> {
     let postponements = describe_postponements(before, after);
-    if postponements.is_empty() || !confirm.is_interactive(format) {
+    if postponements.is_empty() || !confirm.can_prompt_user(format) {
         return Ok(());
     }
-    confirm.ask(&format!(
+    confirm.require_confirmation(&format!(
         "after an hour, extending the refunds or the validity of sold tickets ({})",
         postponements.join("; ")
     ))

@@ -51,10 +51,11 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
     // A put replaces the whole sale, so it drops the stored settings that it leaves out.
     let omitted = if create_only { Vec::new() } else { find_omitted_settings(&before, &sale, &explicit_settings)? };
     let update_hint = "`bosingak sale update`, which changes only what it names";
-    let dropped = omissions::confirm_dropping(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
+    let dropped =
+        omissions::confirm_dropping_if_interactive(Confirm::new(yes), context.out.format, &omitted, update_hint)?;
     // A confirmation holds only for the version that was shown, so the put must then expect that version.
-    let expected_version = dropped.expected_version(expected, before.version);
-    if !dropped.is_confirmed
+    let expected_version = dropped.version_to_require(expected, before.version);
+    if !dropped.is_confirmed_at_prompt
         && !yes
         && is_in_use(&before)
         && omitted.iter().any(|setting| setting.needs_confirmation_if_in_use)
@@ -65,7 +66,7 @@ pub(super) async fn run(context: &Context, options: PutOptions) -> Result<Sale, 
         return Err(Failure::usage("--yes", message, hint));
     }
     if !create_only {
-        super::postponement::confirm_later_dates(Confirm::new(yes), context.out.format, &before, &sale)?;
+        super::postponement::ask_to_confirm_postponement(Confirm::new(yes), context.out.format, &before, &sale)?;
     }
     let request = PutSaleRequest { sale: Some(sale), expected_version, create_only, ..Default::default() };
     let after = context.client.send(request).await?.sale.unwrap_or_default();

@@ -8,7 +8,7 @@ use proto::sale::v1::{CancelOrderRequest, Order, QuoteCancelRequest, RefundOrder
 
 use super::order;
 use crate::common::failure::Failure;
-use crate::common::operation_id::{OperationId, warn_of_reused_id};
+use crate::common::operation_id::{RequestIdOption, warn_of_reused_id};
 use crate::common::output::warn;
 use crate::common::table::escape_controls;
 use crate::common::{Confirm, Context, money};
@@ -69,7 +69,7 @@ pub struct RefundOptions {
     #[arg(long, value_name = "NAME")]
     operator: String,
     #[command(flatten)]
-    id: OperationId,
+    id: RequestIdOption,
     #[command(flatten)]
     confirm: Confirm,
 }
@@ -142,7 +142,7 @@ pub(super) async fn refund_chosen_amount(context: &Context, options: RefundOptio
     let before = order::get_order(context, sale.clone(), order_id.clone()).await?;
     warn_of_obstacle(context, refund_obstacle(context, &before, amount).await);
     let [amount_text, price, refunded] = [amount, before.price_won, before.refund_won].map(money::format_won);
-    confirm.ask(&format!(
+    confirm.require_confirmation(&format!(
         "refunding {amount_text} to {} (price {price}, refunded {refunded})",
         escape_controls(&before.user_id)
     ))?;

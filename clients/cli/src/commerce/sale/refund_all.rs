@@ -9,7 +9,7 @@ use client::Client;
 use futures::{StreamExt, TryStreamExt};
 use proto::sale::v1::{CancelOrderRequest, Order, OrderState, Sale, Voucher, VoucherState};
 
-use super::order::is_used;
+use super::order::is_voucher_used;
 use super::update;
 use crate::common::failure::Failure;
 use crate::common::output::{print_note, warn};
@@ -58,7 +58,7 @@ pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Res
     let RefundAllOptions { id, item, show, reason, confirm } = options;
     let sale = super::get_sale(client, &id).await?;
     let items = match show {
-        Some(show) => super::items_of_show(&sale, "--show", &show)?,
+        Some(show) => super::item_ids_of_show(&sale, "--show", &show)?,
         None => super::validate_item_ids(&sale, &item)?,
     };
     let item_names = items.join(", ");
@@ -70,7 +70,9 @@ pub(super) async fn run(context: &mut Context, options: RefundAllOptions) -> Res
     let sum = money::format_won(refund_won);
     let orders = plural(orders, "order");
     let used_vouchers = plural(used_vouchers, "used voucher");
-    confirm.ask(&format!("cancelling all {orders} of {item_names}, with {used_vouchers}, and refunding {sum}"))?;
+    confirm.require_confirmation(&format!(
+        "cancelling all {orders} of {item_names}, with {used_vouchers}, and refunding {sum}"
+    ))?;
     let take_off_sale = |sale: &mut Sale| {
         sale.items.iter_mut().filter(|item| items.contains(&item.id)).for_each(|item| item.on_sale = Some(false));
         Ok(())
@@ -110,7 +112,7 @@ async fn preview(client: &Client, sale: &str, items: &[String]) -> Result<Refund
         for order in page.iter().filter(|order| must_cancel(order, items)) {
             preview.total.orders += 1;
             preview.total.refund_won += full_refund(order);
-            preview.used_vouchers += unrevoked_vouchers(order).filter(|voucher| is_used(voucher)).count();
+            preview.used_vouchers += unrevoked_vouchers(order).filter(|voucher| is_voucher_used(voucher)).count();
         }
     }
     Ok(preview)
@@ -128,7 +130,7 @@ async fn cancel_all(context: &Context, sale: &str, items: &[String], reason: &st
             let cancelled = total.orders;
             let message =
                 format!("{cancelled} orders were cancelled; {left} are left, whose payments have no result yet");
-            return Err(Failure::error(message).with_default_hint("the same command again later"));
+            return Err(Failure::error(message).with_hint_if_missing("the same command again later"));
         }
         let mut pages = std::pin::pin!(super::order_pages(client, sale));
         while let Some(mut page) = pages.try_next().await? {
@@ -180,8 +182,9 @@ async fn cancel_orders(
 }
 
 fn count_orders_to_cancel(sale: &Sale, items: &[String]) -> u64 {
-    let results = sale.items.iter().filter(|item| items.contains(&item.id)).filter_map(|item| item.results.as_ref());
-    results.map(|results| results.pending + results.completed).sum()
+    let order_counts =
+        sale.items.iter().filter(|item| items.contains(&item.id)).filter_map(|item| item.results.as_ref());
+    order_counts.map(|results| results.pending + results.completed).sum()
 }
 
 fn must_cancel(order: &Order, items: &[String]) -> bool {

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use proto::sale::v1::SeatBlock;
-use tables::spreadsheet::{Field, ReadOptions, Record, Table, normalize_header};
+use tables::spreadsheet::{Field, ReadOptions, RowByField, Table, normalize_header};
 
 use crate::common::failure::Failure;
 use crate::common::format::Format;
@@ -55,17 +55,18 @@ fn parse_blocks(table: &Table<SeatField>) -> Result<(Vec<SeatBlock>, Vec<String>
         if !looks_like_totals_row(block, others) {
             continue;
         }
-        let number = table.rows[index].number;
+        let row_number = table.rows[index].number;
         // The Korean labels mean "all" and "total".
         let name = normalize_header(&block.section);
         let is_labeled = name == "all" || ["전체", "총", "allseats"].iter().any(|word| name.starts_with(word));
         if is_labeled || name.is_empty() && others.len() > 1 {
-            return Err(format!("row {number}: it holds sums: remove it"));
+            return Err(format!("row {row_number}: it holds sums: remove it"));
         }
         if index > 1 {
             let section = &block.section;
-            warnings
-                .push(format!("row {number} equals the sums of the rows above it, and is read as seats: {section:?}"));
+            warnings.push(format!(
+                "row {row_number} equals the sums of the rows above it, and is read as seats: {section:?}"
+            ));
         }
     }
     Ok((blocks, warnings))
@@ -81,7 +82,7 @@ fn looks_like_totals_row(block: &SeatBlock, others: &[SeatBlock]) -> bool {
     sums.contains(&block.seats_per_row.into()) && [0, sum(|other| other.rows.into())].contains(&block.rows.into())
 }
 
-fn parse_block(row: &Record<'_, SeatField>) -> Result<SeatBlock, String> {
+fn parse_block(row: &RowByField<'_, SeatField>) -> Result<SeatBlock, String> {
     let number_at_least = |field: SeatField, minimum: u32| {
         row.parse_field(field, "a whole number such as 20", |text| {
             // An empty cell is 0. In `rows` that means seats without rows, and in `first_row` it means row 1.

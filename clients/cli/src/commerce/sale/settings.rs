@@ -131,10 +131,10 @@ impl SaleOptions {
     pub(super) fn apply(&self, sale: &mut Sale) -> Result<(), Failure> {
         set_if_given(&mut sale.title, &self.title);
         if self.opens.is_some() {
-            (sale.opens_at, sale.opens_at_local) = parse_time("--opens", self.opens.as_deref())?;
+            (sale.opens_at, sale.opens_at_local) = parse_absolute_or_local_time("--opens", self.opens.as_deref())?;
         }
         if self.closes.is_some() {
-            (sale.closes_at, sale.closes_at_local) = parse_time("--closes", self.closes.as_deref())?;
+            (sale.closes_at, sale.closes_at_local) = parse_absolute_or_local_time("--closes", self.closes.as_deref())?;
         }
         if let Some(active_max) = self.line {
             sale.line.get_or_insert_default().active_max = active_max;
@@ -231,11 +231,12 @@ impl ItemOptions {
 
     fn apply_times(&self, item: &mut Item) -> Result<(), Failure> {
         if self.starts.is_some() {
-            (item.starts_at, item.starts_at_local) = parse_time("--starts", self.starts.as_deref())?;
+            (item.starts_at, item.starts_at_local) = parse_absolute_or_local_time("--starts", self.starts.as_deref())?;
         }
         if self.valid_days.is_some() || self.valid_until.is_some() {
             item.valid_days = self.valid_days.unwrap_or_default();
-            (item.valid_until, item.valid_until_local) = parse_time("--valid-until", self.valid_until.as_deref())?;
+            (item.valid_until, item.valid_until_local) =
+                parse_absolute_or_local_time("--valid-until", self.valid_until.as_deref())?;
         }
         // The server accepts `pay_within` only with a price, and `approve_within` only with an approval topic and no
         // price. So a stored timeout is dropped when it no longer applies.
@@ -280,7 +281,7 @@ fn set_list_if_given<T: Clone>(field: &mut Vec<T>, given: &[T]) {
 }
 
 /// Parses a timestamp, or a local time with its zone. At most one of the two results is set.
-pub(super) fn parse_time(
+pub(super) fn parse_absolute_or_local_time(
     argument: &str,
     text: Option<&str>,
 ) -> Result<(Option<Timestamp>, Option<LocalTime>), Failure> {

@@ -9,8 +9,9 @@ use crate::common::{Context, duration, money};
 
 /// Prints the shows, and returns the exit code. With `only_available`, it leaves out those of which nothing can be
 /// ordered.
-pub(super) async fn run(context: &mut Context, sale_id: String, available: bool) -> Result<u8, Failure> {
-    let response = context.client.send(ListShowsRequest { sale_id, available, ..Default::default() }).await?;
+pub(super) async fn run(context: &mut Context, sale_id: String, only_available: bool) -> Result<u8, Failure> {
+    let response =
+        context.client.send(ListShowsRequest { sale_id, available: only_available, ..Default::default() }).await?;
     if context.out.is_json() {
         return context.out.write_as_json(&response).map(|()| 0);
     }
@@ -21,7 +22,7 @@ pub(super) async fn run(context: &mut Context, sale_id: String, available: bool)
     for show in &response.shows {
         table.add_row([
             show.id.clone(),
-            view::format_time(show.starts_at, show.starts_at_local.as_ref()),
+            view::format_absolute_and_relative_time(show.starts_at, show.starts_at_local.as_ref()),
             show.free.to_string(),
             show.held.to_string(),
             show.classes.iter().map(describe_class).collect::<Vec<_>>().join(", "),

@@ -226,7 +226,9 @@ fn field_lines(fields: impl Iterator<Item = (&'static str, String)>, columns: us
     let mut lines = Vec::new();
     for (name, text) in fields {
         for (index, line) in
-            text_fit::wrap(&escape_controls(&text), " ", columns.saturating_sub(LABEL_WIDTH)).into_iter().enumerate()
+            text_fit::wrap_at_separator(&escape_controls(&text), " ", columns.saturating_sub(LABEL_WIDTH))
+                .into_iter()
+                .enumerate()
         {
             lines.push(format!("{:<LABEL_WIDTH$}{line}", if index == 0 { name } else { "" }));
         }

@@ -72,11 +72,11 @@ pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
     options.item_options.load_seats_file(context.out.format)?;
-    if options.confirm.is_interactive(context.out.format) {
+    if options.confirm.can_prompt_user(context.out.format) {
         let before = super::get_sale(&context.client, &options.id).await?;
         let mut after = before.clone();
         options.apply(&mut after)?;
-        postponement::confirm_later_dates(options.confirm, context.out.format, &before, &after)?;
+        postponement::ask_to_confirm_postponement(options.confirm, context.out.format, &before, &after)?;
     }
     let (before, after) = read_modify_write(&context.client, &options.id, |sale| options.apply(sale)).await?;
     warn_about_change(context, &before, &after);
@@ -149,7 +149,7 @@ impl UpdateOptions {
             }
         }
         let item_ids = match (&self.of_show, &sale.items[..]) {
-            (Some(show), _) => super::items_of_show(sale, "--of-show", show)?,
+            (Some(show), _) => super::item_ids_of_show(sale, "--of-show", show)?,
             (None, [only]) if self.item.is_empty() => vec![only.id.clone()],
             (None, _) => super::validate_item_ids(sale, &self.item)?,
         };

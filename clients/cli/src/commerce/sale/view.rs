@@ -16,8 +16,8 @@ pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
         ("ID", escape_controls(&sale.id)),
         ("TITLE", escape_controls(&sale.title)),
         ("STATE", describe_state(sale)),
-        ("OPENS", format_time(sale.opens_at, sale.opens_at_local.as_ref())),
-        ("CLOSES", format_time(sale.closes_at, sale.closes_at_local.as_ref())),
+        ("OPENS", format_absolute_and_relative_time(sale.opens_at, sale.opens_at_local.as_ref())),
+        ("CLOSES", format_absolute_and_relative_time(sale.closes_at, sale.closes_at_local.as_ref())),
         ("VERSION", sale.version.to_string()),
         ("LINE", sale.line.as_ref().map(line::format_user_counts).unwrap_or_default()),
         ("OPTIONS", describe_options(sale)),
@@ -31,14 +31,16 @@ pub(super) fn print(out: &mut Output, sale: &Sale) -> Result<(), Failure> {
     let mut table = Table::new(&["ITEM", "TERMS"]);
     let rows = sale.items.iter().map(|item| [item.id.clone(), describe_terms(item)]);
     rows.filter(|[_, terms]| !terms.is_empty()).for_each(|row| table.add_row(row));
-    out.write_table_section(&table)
+    out.append_table_unless_empty(&table)
 }
 
 pub(super) fn table(sales: &[Sale]) -> Table {
     let mut table = Table::new(&["ID", "STATE", "OPENS", "CLOSES", "TITLE"]);
     for sale in sales {
-        let opens = truncate_to_width(&format_time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
-        let closes = truncate_to_width(&format_time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
+        let opens =
+            truncate_to_width(&format_absolute_and_relative_time(sale.opens_at, sale.opens_at_local.as_ref()), 60);
+        let closes =
+            truncate_to_width(&format_absolute_and_relative_time(sale.closes_at, sale.closes_at_local.as_ref()), 60);
         table.add_row([sale.id.clone(), describe_state(sale), opens, closes, truncate_to_width(&sale.title, 40)]);
     }
     table
@@ -78,7 +80,7 @@ fn describe_options(sale: &Sale) -> String {
 }
 
 /// Formats a time as it was given, with its distance from now.
-pub(super) fn format_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
+pub(super) fn format_absolute_and_relative_time(at: Option<Timestamp>, local: Option<&LocalTime>) -> String {
     match local {
         Some(local) => {
             format!(
@@ -139,7 +141,8 @@ fn describe_terms(item: &Item) -> String {
     };
     let parts = [
         (!item.show.is_empty()).then(|| format!("show {}", item.show)),
-        item.starts_at.map(|at| format!("starts {}", format_time(Some(at), item.starts_at_local.as_ref()))),
+        item.starts_at
+            .map(|at| format!("starts {}", format_absolute_and_relative_time(Some(at), item.starts_at_local.as_ref()))),
         duration::from_proto(item.duration).map(|length| format!("lasts {}", duration::format(length))),
         (!item.providers.is_empty()).then(|| format!("paid by {}", item.providers.join(" or "))),
         (!item.approval_topic.is_empty()).then(approval),

@@ -10,7 +10,7 @@ use proto::sale::v1::{
     ReturnVoucherRequest, UseVoucherRequest, Voucher, VoucherState,
 };
 
-use super::order::{self, grouped_code, seat_or_balance, voucher_state};
+use super::order::{self, format_code_in_groups, seat_or_balance, voucher_state_name};
 use super::{print_note_if_truncated, settings};
 use crate::common::failure::Failure;
 use crate::common::operation_id::warn_of_reused_id;
@@ -57,7 +57,7 @@ pub enum VoucherSubcommand {
 
 impl VoucherSubcommand {
     /// Returns whether the command finds its voucher by a code.
-    pub fn reads_code(&self) -> bool {
+    pub fn finds_voucher_by_code(&self) -> bool {
         !matches!(self, VoucherSubcommand::List { .. } | VoucherSubcommand::Extend(_) | VoucherSubcommand::Reissue(_))
     }
 }
@@ -130,7 +130,8 @@ pub struct ReissueOptions {
 
 /// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result<u8, Failure> {
-    let code = if subcommand.reads_code() { read_code(&mut std::io::stdin().lock())? } else { String::new() };
+    let code =
+        if subcommand.finds_voucher_by_code() { read_code(&mut std::io::stdin().lock())? } else { String::new() };
     match subcommand {
         VoucherSubcommand::Get => {
             let response = context.client.send(GetVoucherRequest { code, ..Default::default() }).await?;
@@ -219,7 +220,7 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
         let item = name_or_id(&entry.item_name, &entry.item_id).to_owned();
         let voucher = entry.voucher.unwrap_or_default();
         let [starts, ends] = [entry.starts_at, voucher.expires_at].map(timestamp::format);
-        let code = grouped_code(&voucher.code);
+        let code = format_code_in_groups(&voucher.code);
         let number = entry.number.to_string();
         table.add_row([code, entry.sale_id, entry.order_id, number, item, starts, ends, seat_or_balance(&voucher)]);
     }
@@ -230,8 +231,12 @@ async fn list(context: &mut Context, user: String, limit: usize) -> Result<(), F
 
 async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Failure> {
     let ExtendOptions { sale, order, until, vouchers, reason, operator, confirm } = options;
-    let (valid_until, valid_until_local) = settings::parse_time("--until", Some(&until))?;
-    confirm.ask(&format!("extending the vouchers of {} until {}", escape_controls(&order), escape_controls(&until)))?;
+    let (valid_until, valid_until_local) = settings::parse_absolute_or_local_time("--until", Some(&until))?;
+    confirm.require_confirmation(&format!(
+        "extending the vouchers of {} until {}",
+        escape_controls(&order),
+        escape_controls(&until)
+    ))?;
     let request = ExtendVoucherRequest {
         sale_id: sale,
         order_id: order,
@@ -249,7 +254,7 @@ async fn extend(context: &mut Context, options: ExtendOptions) -> Result<(), Fai
 async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), Failure> {
     let ReissueOptions { sale, order, voucher, to, reason, id, confirm } = options;
     let voucher_label = format!("voucher {} of {}", voucher.unwrap_or(1), escape_controls(&order));
-    confirm.ask(&match &to {
+    confirm.require_confirmation(&match &to {
         Some(user) => format!("passing {voucher_label} to {}", escape_controls(user)),
         None => format!("replacing the code of {voucher_label}"),
     })?;
@@ -286,7 +291,7 @@ fn describe(item: &str, voucher: &Voucher) -> String {
         None if voucher.expires_at.is_none() => "its show waits for a new date".to_owned(),
         None => format!("valid until {}", timestamp::format(voucher.expires_at)),
     };
-    let parts: Vec<String> = [voucher_state(voucher), seat_or_balance(voucher), validity]
+    let parts: Vec<String> = [voucher_state_name(voucher), seat_or_balance(voucher), validity]
         .into_iter()
         .filter(|part| !part.is_empty())
         .collect();

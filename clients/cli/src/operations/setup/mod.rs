@@ -14,7 +14,7 @@ use std::time::SystemTime;
 
 use serde_json::json;
 use tls::ApiKey;
-use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR, SecretsFolder};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, OPERATOR_KEY_ID, SecretsFolder};
 
 use self::node::Node;
 use self::plan::SetupPlan;
@@ -63,12 +63,12 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
         // An interrupted run may have issued a new node's certificate for other hosts.
         folder.write_node_certificate(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
-    folder.distribute_gift_key(&node_ids)?;
-    folder.distribute_api_keys(&node_ids, &addresses)?;
+    folder.ensure_nodes_have_gift_key(&node_ids)?;
+    folder.ensure_nodes_have_api_keys(&node_ids, &addresses)?;
     folder.write_if_changed(options.folder.join(plan::PLAN_FILE), &plan.to_toml()?)?;
 
     let mut next_steps = Vec::new();
-    let operator_command = format!("bosingak --access {}", folder.access_file_path(OPERATOR).display());
+    let operator_command = format!("bosingak --access {}", folder.access_file_path(OPERATOR_KEY_ID).display());
     for node in &plan.nodes {
         let config = folder.node_dir(node.id).join(CONFIG_FILE);
         if config.exists() {
@@ -106,7 +106,7 @@ fn check_secrets_exist(plan: &SetupPlan, folder: &SecretsFolder, node_ids: &[u64
     if let Some(name) = [API_KEYS_FILE, GIFT_KEY_FILE].into_iter().find(is_lost).filter(|_| plan.has_earlier_run) {
         let failure = Failure::error(format!("no node's folder has {name}, and a new one would not match the cluster"));
         return Err(
-            failure.with_default_hint(format!("copy it from a node to {}", folder.node_dir(node_ids[0]).display()))
+            failure.with_hint_if_missing(format!("copy it from a node to {}", folder.node_dir(node_ids[0]).display()))
         );
     }
     Ok(())

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
-use tls::certificate::{NODE_DOMAIN, is_valid_host};
+use tls::certificate::{NODE_NAME_SUFFIX, is_valid_host};
 
 const DEFAULT_PORT: u16 = 7300;
 /// The number of ports of a node: one each for clients, peers and metrics.
@@ -24,7 +24,7 @@ pub struct Node {
 
 /// Parses `N=ZONE`: a node's id and its availability zone.
 pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
-    let text = input::text::normalize_ascii(text);
+    let text = input::text::fold_lookalikes_and_trim(text);
     let (id, zone) = text.split_once('=').ok_or("expected N=ZONE, as in 1=seoul-a")?;
     let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
     let zone = zone.trim();
@@ -38,7 +38,7 @@ pub fn parse_zone(text: &str) -> Result<(u64, String), String> {
 impl Node {
     /// Parses `N=HOST[:PORT][,NAME...]`.
     pub fn parse(text: &str) -> Result<Node, String> {
-        let text = input::text::normalize_ascii(text).to_ascii_lowercase();
+        let text = input::text::fold_lookalikes_and_trim(text).to_ascii_lowercase();
         let (id, hosts) = text.split_once('=').ok_or("expected N=HOST, as in 1=10.0.0.1")?;
         let id = id.trim().parse().map_err(|_| format!("expected the number of a node before =, got {id:?}"))?;
         let mut hosts = hosts.split(',').map(str::trim);
@@ -62,10 +62,10 @@ impl Node {
         if !(1..=u16::MAX - PORTS_PER_NODE).contains(&self.port) {
             return Err(format!("expected a port from 1 to {}, got {}", u16::MAX - PORTS_PER_NODE, self.port));
         }
-        // `NODE_DOMAIN` is reserved for the names that identify nodes in certificates.
+        // `NODE_NAME_SUFFIX` is reserved for the names that identify nodes in certificates.
         let is_invalid = |host: &String| {
             !is_valid_host(host)
-                || host.ends_with(NODE_DOMAIN)
+                || host.ends_with(NODE_NAME_SUFFIX)
                 || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
         };
         if self.hosts.is_empty() || self.hosts.iter().any(is_invalid) {

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_FILES};
+use tls::folder::{API_KEYS_FILE, GIFT_KEY_FILE, TLS_OPTIONS_AND_FILES};
 use toml::Value;
 
 use super::{EXAMPLE_COMMAND, Node, SetupOptions, not_set_up_failure};
@@ -198,7 +198,7 @@ impl SetupPlan {
         let zone = if node.zone.is_empty() { String::new() } else { format!("zone = {}\n", Value::from(&*node.zone)) };
         let replicas = self.replicas.map(|replicas| format!("replicas = {replicas}\n")).unwrap_or_default();
         let partitions = self.partitions.map(|count| format!("partitions = {count}\n")).unwrap_or_default();
-        let [ca, certificate, private_key] = TLS_FILES.map(|(_, file)| file);
+        let [ca, certificate, private_key] = TLS_OPTIONS_AND_FILES.map(|(_, file)| file);
         format!(
             r#"# `bosingakd options` lists all options.
 [node]
@@ -235,7 +235,7 @@ link_base = {link_base}
 }
 
 fn parse_cluster_name(given: &str) -> Result<String, Failure> {
-    let name = input::text::normalize_line(given);
+    let name = input::text::normalize_single_line(given);
     match name.len() {
         1..=64 => Ok(name),
         _ => Err(Failure::usage(
@@ -247,7 +247,7 @@ fn parse_cluster_name(given: &str) -> Result<String, Failure> {
 }
 
 fn parse_link_base(given: &str) -> Result<String, Failure> {
-    let base = format!("{}/", input::text::normalize_ascii(given).trim_end_matches('/'));
+    let base = format!("{}/", input::text::fold_lookalikes_and_trim(given).trim_end_matches('/'));
     if base.starts_with("https://") || base.starts_with("http://") {
         return Ok(base);
     }

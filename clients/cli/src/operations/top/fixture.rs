@@ -87,10 +87,10 @@ pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
 pub fn first_poll() -> PollRound {
     PollRound {
         since_start: Duration::from_secs(10),
-        now_s: NOW_S,
+        unix_time_s: NOW_S,
         responses: (1..=3).map(|node| (format!("http://10.0.0.{node}:7300"), Ok(status(node)))).collect(),
-        hour_forecast: Some(forecast(60, [(0, 100), (1, 100_000), (30, 20_000), (59, 500), (60, 7)])),
-        day_forecast: Some(forecast(900, [(0, 120_600), (4, 40_000), (36, 90_000), (80, 60_000), (95, 1)])),
+        next_hour_forecast: Some(forecast(60, [(0, 100), (1, 100_000), (30, 20_000), (59, 500), (60, 7)])),
+        next_day_forecast: Some(forecast(900, [(0, 120_600), (4, 40_000), (36, 90_000), (80, 60_000), (95, 1)])),
     }
 }
 

@@ -66,14 +66,14 @@ async fn print_snapshots(mut context: Context, mut poller: Poller, options: &Top
             // Ctrl-C is the normal way to end a stream of snapshots.
             _ = tokio::signal::ctrl_c() => return Ok(if printed > 0 { 0 } else { EXIT_INTERRUPTED }),
         };
-        if !round.has_response() {
+        if !round.has_any_node_responded() {
             return Err(poller.no_response_failure(&round));
         }
         let snapshot = round.to_snapshot(Some((previous_at, &previous)));
         match context.out.format {
             Format::Table => report::print_text(&snapshot, &mut context.out)?,
-            Format::Json => context.out.write_json(&report::to_json(&snapshot, round.now_s))?,
-            Format::Jsonl => context.out.stream_json_line(&report::to_json(&snapshot, round.now_s))?,
+            Format::Json => context.out.write_json(&report::to_json(&snapshot, round.unix_time_s))?,
+            Format::Jsonl => context.out.stream_json_line(&report::to_json(&snapshot, round.unix_time_s))?,
         }
         context.out.flush()?;
         previous_at = round.since_start;
@@ -92,7 +92,7 @@ const EXIT_INTERRUPTED: u8 = 130;
 /// snapshot.
 async fn poll_baseline(poller: &mut Poller) -> Result<(Duration, ClusterSnapshot), Failure> {
     let round = poller.poll_all_nodes().await;
-    if !round.has_response() {
+    if !round.has_any_node_responded() {
         return Err(poller.no_response_failure(&round));
     }
     // There is no previous round from which to calculate rates.

@@ -72,9 +72,9 @@ impl Poller {
         self.errors.clear();
         let mut round = PollRound {
             since_start: at,
-            now_s: jiff::Timestamp::now().as_second(),
-            hour_forecast: hour,
-            day_forecast: day,
+            unix_time_s: jiff::Timestamp::now().as_second(),
+            next_hour_forecast: hour,
+            next_day_forecast: day,
             ..PollRound::default()
         };
         for (endpoint, response) in responses {
@@ -88,7 +88,7 @@ impl Poller {
             });
             round.responses.push((endpoint, response));
         }
-        self.endpoints = round.next_endpoints();
+        self.endpoints = round.polled_and_discovered_endpoints();
         round
     }
 

@@ -24,7 +24,7 @@ struct Screen(DefaultTerminal);
 impl Screen {
     fn enter() -> Result<Screen, Failure> {
         ratatui::try_init().map(Screen).map_err(|error| {
-            Failure::error(format!("cannot draw on this terminal: {error}")).with_default_hint("-o json")
+            Failure::error(format!("cannot draw on this terminal: {error}")).with_hint_if_missing("-o json")
         })
     }
 }

@@ -131,9 +131,9 @@ impl View {
     }
 
     fn apply_round(&mut self, round: &PollRound) {
-        if !round.has_response() {
+        if !round.has_any_node_responded() {
             if let Some(snapshot) = &mut self.snapshot {
-                snapshot.mark_unknown();
+                snapshot.mark_all_unknown();
             }
             let first_error = round.responses.iter().filter_map(|(_, response)| response.as_ref().err()).next();
             self.poll_error = first_error.cloned().unwrap_or_else(|| "no address to query".into());

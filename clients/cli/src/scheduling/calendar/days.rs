@@ -49,7 +49,7 @@ struct WarningItem {
 impl DayCollector {
     /// Adds periods, each with its first and its last day.
     pub fn add_periods(&mut self, periods: impl IntoIterator<Item = (Date, Date)>, name: &str) -> Result<(), String> {
-        let name: String = input::text::normalize_line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
+        let name: String = input::text::normalize_single_line(name).chars().take(NAME_CODE_POINTS_MAX + 1).collect();
         for (first, last) in periods {
             if last < first {
                 return Err(format!("expected an end on or after {first}, got {last}"));
@@ -87,7 +87,7 @@ impl DayCollector {
     /// Adds a row or an event to the list in the warning with this text.
     pub fn add_to_warning(&mut self, text: &'static str, name: &str, day: Date) {
         let list = self.warning_lists.entry(text).or_default();
-        let name = truncate_to_width(&input::text::normalize_line(name), 40);
+        let name = truncate_to_width(&input::text::normalize_single_line(name), 40);
         match list.named.iter().position(|item| item.name == name) {
             Some(index) => list.named[index].further_days += 1,
             None if list.named.len() < NAMES_PER_WARNING_MAX => {
@@ -98,7 +98,7 @@ impl DayCollector {
     }
 
     /// Returns the days in order, and all warnings.
-    pub fn finish(mut self) -> (Vec<CalendarDay>, Vec<String>) {
+    pub fn into_days_and_warnings(mut self) -> (Vec<CalendarDay>, Vec<String>) {
         let mut days = Vec::new();
         for (date, names) in std::mem::take(&mut self.names) {
             let mut name = names.join(", ");
@@ -122,7 +122,7 @@ impl DayCollector {
     /// Returns the days with their names as one text, and the warnings.
     #[cfg(test)]
     pub fn into_text_and_warnings(self) -> (String, Vec<String>) {
-        let (days, warnings) = self.finish();
+        let (days, warnings) = self.into_days_and_warnings();
         let days: Vec<_> = days.iter().map(|day| format!("{} {}", day.date, day.name).trim_end().to_owned()).collect();
         (days.join("; "), warnings)
     }
@@ -147,7 +147,7 @@ mod tests {
             days.add_periods([(day, day)], &letter.to_string()).unwrap();
         }
         assert_eq!(days.names[&day].len(), NAMES_PER_DAY_MAX);
-        let (days, warnings) = days.finish();
+        let (days, warnings) = days.into_days_and_warnings();
         assert_eq!(days[0].name, "a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q…");
         assert!(warnings[0].starts_with("names are cut") && warnings[0].contains("2027-08-02"), "{warnings:?}");
     }
@@ -165,7 +165,7 @@ mod tests {
     fn a_warning_lists_few_names() {
         let mut days = DayCollector::default();
         (0..100).for_each(|number| days.add_to_warning("odd", &(number / 2).to_string(), date(2027, 1, 1)));
-        let warning = days.finish().1.concat();
+        let warning = days.into_days_and_warnings().1.concat();
         assert!(warning.starts_with("odd: 0 (2027-01-01 and 1 more), 1 (") && warning.ends_with(", 40 others"));
     }
 }

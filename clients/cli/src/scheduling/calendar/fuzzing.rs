@@ -15,7 +15,7 @@ const ALLOCATED_MAX: usize = 4 << 20;
 /// Checks that the server would accept the days, or that the error is short. Returns whether the input was accepted.
 fn check(read: Result<DayCollector, String>) -> bool {
     let days = match read {
-        Ok(days) => days.finish().0,
+        Ok(days) => days.into_days_and_warnings().0,
         Err(error) => {
             assert!(error.chars().count() < 1_000, "{error}");
             return false;

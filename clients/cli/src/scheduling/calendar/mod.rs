@@ -77,15 +77,16 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
             let days = days.read(out.format)?;
             // A put replaces all days. Read the stored ones first, to ask before any of them is dropped.
             let result = client.send(GetCalendarRequest { id: id.clone(), ..Default::default() }).await;
-            let stored = omissions::stored_record(result)?.and_then(|response| response.calendar).unwrap_or_default();
-            let dropped = omissions::confirm_dropping(
+            let stored =
+                omissions::none_if_read_rejected(result)?.and_then(|response| response.calendar).unwrap_or_default();
+            let dropped = omissions::confirm_dropping_if_interactive(
                 confirm,
                 out.format,
                 &omitted_days(&stored, &days),
                 "`bosingak calendar add`",
             )?;
             // A confirmation holds only for the version that was read, so the put must then expect that version.
-            let expected_version = dropped.expected_version(expected, stored.version);
+            let expected_version = dropped.version_to_require(expected, stored.version);
             let response = client.send(PutCalendarRequest { id, days, expected_version, ..Default::default() }).await?;
             dropped.warn(out.format);
             print_change(out, response.calendar, response.replayed)?;
@@ -167,7 +168,7 @@ fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
         let source = if day.built_in { "built in" } else { "added" };
         table.add_row([day.date.clone(), weekday, source.to_owned(), day.name.clone()]);
     }
-    out.write_table_section(&table)
+    out.append_table_unless_empty(&table)
 }
 
 fn calendar_table(calendars: &[Calendar]) -> Table {

@@ -1,7 +1,7 @@
 //! Parses days and periods as people write them: `2027-08-02~04`, `8/2(월) ~ 8/4(수)`, `12월 30일부터 1월 2일까지`.
 
 use input::date_formats::{self, DateOrder};
-use input::text::{normalize_ascii, to_nfc};
+use input::text::{fold_lookalikes_and_trim, to_nfc};
 use input::{lunar, lunar_formats};
 use jiff::SignedDuration;
 use jiff::civil::Date;
@@ -17,7 +17,7 @@ const INTO_NEXT_YEAR_MAX: SignedDuration = SignedDuration::from_hours(92 * 24);
 pub struct DateNotation {
     pub order: Option<DateOrder>,
     /// The year of dates that have only a month and a day.
-    pub year: Option<i16>,
+    pub default_year: Option<i16>,
 }
 
 /// The reason why a text is not a day or a period.
@@ -48,7 +48,7 @@ impl DateNotation {
     pub fn parse_period(self, text: &str) -> Result<(Date, Date), Error> {
         let Some((first, last)) = split_period(text) else { return self.parse_day(text).map(|day| (day, day)) };
         // If either end is marked as lunar, both are. `Ok(None)` means that the text has no such mark.
-        let lunar_prefix = if lunar_formats::to_solar(text) == Ok(None) { "" } else { "lunar " };
+        let lunar_prefix = if lunar_formats::to_solar_if_marked_lunar(text) == Ok(None) { "" } else { "lunar " };
         let day = self.parse_day(&format!("{lunar_prefix}{first}"))?;
         let matches_order = |order| parse_with_year(&first, Some(order)).is_ok_and(|(parsed, _)| parsed == day);
         let is_day_first = matches_order(DateOrder::DayMonthYear) && !matches_order(DateOrder::YearMonthDay);
@@ -63,7 +63,7 @@ impl DateNotation {
     /// Parses a day, and returns it with the time since midnight if one is given.
     pub fn parse_day_and_time(self, text: &str) -> Result<(Date, Option<SignedDuration>), Error> {
         match parse_with_year(text, self.order) {
-            Err(Error::Unreadable) if self.order != Some(DateOrder::DayMonthYear) => match self.year {
+            Err(Error::Unreadable) if self.order != Some(DateOrder::DayMonthYear) => match self.default_year {
                 Some(year) => parse_with_year(&format!("{year}-{text}"), None),
                 // A leap year is tried, so that 2/29 too is reported as a date without a year.
                 None => match parse_with_year(&format!("2028-{text}"), None) {
@@ -112,10 +112,14 @@ fn split_period(given: &str) -> Option<(String, String)> {
     if parse_with_year(given, None).is_ok() {
         return None;
     }
-    // `normalize_ascii` turns a dash into a hyphen, like those within the dates. So a single dash becomes `~` first.
+    // `fold_lookalikes_and_trim` turns a dash into a hyphen, like those within the dates. So a single dash becomes `~`
+    // first.
     let has_one_dash = given.matches(['–', '—']).count() == 1;
-    let text =
-        normalize_ascii(&to_nfc(&if has_one_dash { given.replace(['–', '—'], "~") } else { given.to_owned() }));
+    let text = fold_lookalikes_and_trim(&to_nfc(&if has_one_dash {
+        given.replace(['–', '—'], "~")
+    } else {
+        given.to_owned()
+    }));
     let is_date = |text: &str| text.contains(['/', '.', '월']) || text.len() >= 8;
     let split_at_hyphen = || text.split_once('-').filter(|(first, last)| is_date(first) && !last.contains('-'));
     let (first, last) = SEPARATORS.iter().find_map(|word| text.split_once(word)).or_else(split_at_hyphen)?;
@@ -124,7 +128,7 @@ fn split_period(given: &str) -> Option<(String, String)> {
 
 /// Parses a solar or lunar date that has its year.
 fn parse_with_year(text: &str, order: Option<DateOrder>) -> Result<(Date, Option<SignedDuration>), Error> {
-    let solar = lunar_formats::to_solar(text).map_err(|error| match error {
+    let solar = lunar_formats::to_solar_if_marked_lunar(text).map_err(|error| match error {
         lunar_formats::Error::Unreadable(_) => Error::Unreadable,
         lunar_formats::Error::NoSuchDate(reason) => Error::InvalidLunarDate(reason),
     })?;
@@ -144,7 +148,9 @@ mod tests {
     use super::*;
 
     fn period(text: &str, year: Option<i16>) -> Result<String, Error> {
-        DateNotation { order: None, year }.parse_period(text).map(|(first, last)| format!("{first} {last}"))
+        DateNotation { order: None, default_year: year }
+            .parse_period(text)
+            .map(|(first, last)| format!("{first} {last}"))
     }
 
     #[test]

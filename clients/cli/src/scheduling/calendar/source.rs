@@ -44,7 +44,7 @@ pub struct DaySource {
 impl DaySource {
     /// Returns the days in order, and prints the warnings about them.
     pub fn read(self, format: Format) -> Result<Vec<CalendarDay>, Failure> {
-        let notation = DateNotation { order: self.date_order, year: self.year };
+        let notation = DateNotation { order: self.date_order, default_year: self.year };
         let usage_error = |error: String| {
             let (argument, error) = match &self.file {
                 Some(path) => ("--file", format!("{}: {error}", path.display())),
@@ -56,7 +56,7 @@ impl DaySource {
             Some(path) => self.read_file(path, notation),
             None => from_arguments(&self.days, notation),
         };
-        let (days, warnings) = days.map_err(usage_error)?.finish();
+        let (days, warnings) = days.map_err(usage_error)?.into_days_and_warnings();
         warnings.iter().for_each(|warning| warn(format, warning));
         // An empty file must not erase a calendar.
         if days.is_empty() { Err(usage_error("expected at least one day".to_owned())) } else { Ok(days) }
@@ -83,7 +83,7 @@ fn from_arguments(arguments: &[String], notation: DateNotation) -> Result<DayCol
         let (text, name) = argument.split_once('=').unwrap_or((argument, ""));
         // `parse_period` makes both ends lunar if one is marked so. Two complete dates around ".." are parsed
         // separately instead, so each is lunar only if it has its own mark.
-        let day = |text| DateNotation { year: None, ..notation }.parse_day(text).ok();
+        let day = |text| DateNotation { default_year: None, ..notation }.parse_day(text).ok();
         let two_full_dates = text.split_once("..").and_then(|(first, last)| day(first).zip(day(last)));
         let period = two_full_dates.map_or_else(|| notation.parse_period(text), Ok);
         let period = period

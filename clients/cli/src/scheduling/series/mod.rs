@@ -108,25 +108,25 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
             // A put replaces the whole series, so confirm before it drops stored settings that the options leave out.
             let (omitted, stored_version) =
                 omitted_settings::find(&client, request.series.clone().unwrap_or_default()).await?;
-            let dropped_settings = omissions::confirm_dropping(
+            let dropped_settings = omissions::confirm_dropping_if_interactive(
                 confirm,
                 context.out.format,
                 &omitted,
                 "the same with the options of these settings",
             )?;
             // A confirmation is valid only for the version that was shown.
-            request.expected_version = dropped_settings.expected_version(request.expected_version, stored_version);
+            request.expected_version = dropped_settings.version_to_require(request.expected_version, stored_version);
             let response = client.send(request).await?;
             dropped_settings.warn(context.out.format);
             let status = response.series.as_ref().and_then(|series| series.status.clone()).unwrap_or_default();
             print_state(context, response.series, response.replayed)?;
-            show::print_schedule(&mut context.out, &status)?;
+            show::print_rule_and_next_occurrences(&mut context.out, &status)?;
         }
         SeriesSubcommand::Get { id } => {
             let response = client.send(GetSeriesRequest { id, ..Default::default() }).await?;
             show::print_details(&mut context.out, &response.series.unwrap_or_default())?;
         }
-        SeriesSubcommand::List { limit } => list(context, paging::items_max(limit)).await?,
+        SeriesSubcommand::List { limit } => list(context, paging::unlimited_if_zero(limit)).await?,
         SeriesSubcommand::Pause { id } => {
             let response = client.send(PauseSeriesRequest { id, ..Default::default() }).await?;
             print_state(context, response.series, response.replayed)?;

@@ -15,14 +15,14 @@ const OMISSION_RULES: OmissionRules = OmissionRules {
         ("priority", r#""PRIORITY_NORMAL""#),
         ("dayOff", r#""DAY_OFF_SKIP""#),
     ],
-    grouping_messages: &["retry"],
+    messages_absent_if_empty: &["retry"],
 };
 
 /// Returns the settings of the stored series that `request` leaves out, and its version (0 if there is no stored
 /// series).
 pub(super) async fn find(client: &Client, request: Series) -> Result<(Vec<Omission>, u64), Failure> {
     let result = client.send(GetSeriesRequest { id: request.id.clone(), ..Default::default() }).await;
-    match omissions::stored_record(result)?.and_then(|response| response.series) {
+    match omissions::none_if_read_rejected(result)?.and_then(|response| response.series) {
         Some(stored) => {
             let version = stored.status.as_ref().map_or(0, |status| status.version);
             Ok((omitted_from_request(stored, &request)?, version))

@@ -223,7 +223,7 @@ impl PutOptions {
             payload,
             labels: label_map(&self.labels)?,
             priority: self.priority.map_or(Priority::Unspecified, Priority::from).into(),
-            retry: self.retry.policy().filter(|retry| *retry != RetryPolicy::default()),
+            retry: self.retry.policy_if_given().filter(|retry| *retry != RetryPolicy::default()),
             // Only responses set this, for a payload that the node cannot decrypt.
             unreadable: false,
         };

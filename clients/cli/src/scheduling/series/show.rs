@@ -25,7 +25,7 @@ pub fn describe_state(series: &Series) -> String {
 
 /// Prints the rule in words, its next occurrences and its warnings. Prints nothing for JSON output, where they are
 /// fields of the series.
-pub fn print_schedule(out: &mut Output, status: &SeriesStatus) -> Result<(), Failure> {
+pub fn print_rule_and_next_occurrences(out: &mut Output, status: &SeriesStatus) -> Result<(), Failure> {
     if out.is_json() {
         return Ok(());
     }
@@ -80,13 +80,13 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         return out.write_as_json(series);
     }
     let status = series.status.clone().unwrap_or_default();
-    let trigger = series.trigger.clone().unwrap_or_default();
+    let trigger_template = series.trigger.clone().unwrap_or_default();
     let format_occurrence = |date: &Occurrence| {
         let note = if date.note.is_empty() { String::new() } else { format!(": {}", date.note) };
         format!("{}, due {}{note}", date.local_time, timestamp::format_with_relative(date.due))
     };
     let dialect = Some(series.cron_dialect()).filter(|dialect| *dialect != CronDialect::Unspecified);
-    let labels: Vec<String> = trigger.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let labels: Vec<String> = trigger_template.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let skipped = match status.skipped_in_a_row {
         0 => String::new(),
         count => format!("{count} in a row, because earlier work had not ended"),
@@ -104,11 +104,15 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
         ("CLOCK CHANGE", cli_spelling(series.clock_change().as_str_name(), "LOCAL_TIME_POLICY_")),
         ("MISSED", cli_spelling(series.missed().as_str_name(), "MISSED_")),
         ("OVERLAP", cli_spelling(series.overlap().as_str_name(), "OVERLAP_")),
-        ("TOPIC", trigger.topic),
+        ("TOPIC", trigger_template.topic),
         ("LABELS", labels.join(" ")),
         (
             "PAYLOAD",
-            if trigger.unreadable { UNDECRYPTABLE_PLACEHOLDER.to_owned() } else { format_payload(&trigger.payload) },
+            if trigger_template.unreadable {
+                UNDECRYPTABLE_PLACEHOLDER.to_owned()
+            } else {
+                format_payload(&trigger_template.payload)
+            },
         ),
         ("NEXT", status.next.as_ref().map(format_occurrence).unwrap_or_default()),
         ("THEN", status.upcoming.get(1).map(format_occurrence).unwrap_or_default()),
@@ -123,7 +127,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
     ];
     // 13 is the width of the column of labels.
     out.write_fields(13, &rows.map(|(label, text)| (label, escape_controls(&text))))?;
-    out.write_table_section(&occurrence_table(&status.not_run))?;
+    out.append_table_unless_empty(&occurrence_table(&status.not_run))?;
     print_warnings(out, &status.warnings)
 }
 

@@ -12,7 +12,7 @@ use crate::common::table::escape_controls;
 const CALLS_IN_FLIGHT_MAX: usize = 64;
 
 pub async fn run(context: &mut Context, options: TriggerIds) -> Result<u8, Failure> {
-    let ids = options.read()?;
+    let ids = options.read_from_args_or_stdin()?;
     let client = context.client.clone();
     let calls = ids.iter().map(|id| {
         client.abort(AbortRequest { id: id.clone(), expected_generation: options.expected, ..Default::default() })
@@ -28,19 +28,19 @@ pub async fn run(context: &mut Context, options: TriggerIds) -> Result<u8, Failu
             &format!("{} stopped, {} refused", results.success_count, results.failure_count()),
         );
     }
-    results.print(context)
+    results.print_and_get_exit_code(context)
 }
 
 fn describe_outcome(id: &str, receipt: &Receipt) -> String {
     match receipt.outcome() {
         Outcome::Cancelled => format!("{} is cancelled: it had not fired", escape_controls(id)),
-        _ => format!("{} is aborted: {}", escape_controls(id), describe_execution(receipt)),
+        _ => format!("{} is aborted: {}", escape_controls(id), describe_whether_delivered(receipt)),
     }
 }
 
 /// Describes whether the work of an aborted trigger has reached an executor. `receipt` records how the trigger ended;
 /// the text is empty if it was not aborted.
-pub(super) fn describe_execution(receipt: &Receipt) -> &'static str {
+pub(super) fn describe_whether_delivered(receipt: &Receipt) -> &'static str {
     match (receipt.outcome(), receipt.execution()) {
         (Outcome::Aborted, Execution::NeverDelivered) => "its work was never delivered",
         (Outcome::Aborted, _) => "its work may have run",

@@ -4,7 +4,7 @@ use client::{Error, Reason};
 use proto::v1::CancelRequest;
 use serde_json::{Value, json};
 
-use crate::common::failure::{EXIT_NOT_FOUND, EXIT_PARTIAL, Failure};
+use crate::common::failure::{EXIT_NOT_FOUND, EXIT_PARTIAL_OR_UNHEALTHY, Failure};
 use crate::common::output::{Format, print_note};
 use crate::common::table::escape_controls;
 use crate::common::{Context, json, text_file};
@@ -25,7 +25,7 @@ pub struct TriggerIds {
 
 impl TriggerIds {
     /// Returns the ids, from the arguments or from standard input.
-    pub fn read(&self) -> Result<Vec<String>, Failure> {
+    pub fn read_from_args_or_stdin(&self) -> Result<Vec<String>, Failure> {
         let ids = match self.ids.as_slice() {
             [dash] if dash == "-" => read_ids_from_stdin()?,
             ids => ids.to_vec(),
@@ -48,7 +48,7 @@ fn is_request_id_too_old<T>(response: &Result<T, Error>) -> bool {
 }
 
 pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Failure> {
-    let ids = options.read()?;
+    let ids = options.read_from_args_or_stdin()?;
     let mut results = BatchResults::new();
     for chunk in ids.chunks(BATCH_ITEMS_MAX) {
         let cancel_request = |id: &String| CancelRequest {
@@ -77,14 +77,14 @@ pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Fa
             &format!("{} cancelled, {} refused", results.success_count, results.failure_count()),
         );
     }
-    results.print(context)
+    results.print_and_get_exit_code(context)
 }
 
 fn read_ids_from_stdin() -> Result<Vec<String>, Failure> {
     let bytes = text_file::read_unlimited("-".as_ref())?;
     Ok(input::file::decode_text(&bytes)?
         .lines()
-        .map(input::text::normalize_ascii)
+        .map(input::text::fold_lookalikes_and_trim)
         .filter(|id| !id.is_empty())
         .collect())
 }
@@ -138,13 +138,13 @@ impl BatchResults {
     }
 
     /// Prints all results and returns the exit code: that of the first failure if nothing succeeded, and
-    /// [`EXIT_PARTIAL`] if only some did.
-    pub fn print(self, context: &mut Context) -> Result<u8, Failure> {
+    /// [`EXIT_PARTIAL_OR_UNHEALTHY`] if only some did.
+    pub fn print_and_get_exit_code(self, context: &mut Context) -> Result<u8, Failure> {
         let Context { out, namespace, .. } = context;
         let first_failure_code = self.rows.iter().find_map(|(_, result)| result.as_ref().err()).map(Failure::exit_code);
         let code = match first_failure_code {
             None => 0,
-            Some(_) if self.success_count > 0 => EXIT_PARTIAL,
+            Some(_) if self.success_count > 0 => EXIT_PARTIAL_OR_UNHEALTHY,
             Some(code) => code,
         };
         if out.format == Format::Table {

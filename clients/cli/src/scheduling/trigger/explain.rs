@@ -158,7 +158,7 @@ fn describe_state(trigger: &Trigger, is_due: bool) -> Finding {
         TriggerState::Cancelled if !last_error.is_empty() => format!("{id} was cancelled at {ended_at}: {last_error}"),
         TriggerState::Cancelled => format!("{id} was cancelled at {ended_at}"),
         TriggerState::Aborted => {
-            format!("{id} was aborted at {ended_at}: {}", super::abort::describe_execution(&receipt))
+            format!("{id} was aborted at {ended_at}: {}", super::abort::describe_whether_delivered(&receipt))
         }
         TriggerState::DeadLettered => {
             let command = command_line(trigger, "dead-letter requeue");

@@ -239,7 +239,7 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
         let outcome = receipt.outcome().as_str_name().trim_start_matches("OUTCOME_").to_owned();
         rows.push(("FIRED", timestamp::format_with_relative(receipt.fired)));
         rows.push(("OUTCOME", outcome));
-        rows.push(("EXECUTION", abort::describe_execution(receipt).to_owned()));
+        rows.push(("EXECUTION", abort::describe_whether_delivered(receipt).to_owned()));
         rows.push(("DECIDED", timestamp::format(receipt.decided)));
         rows.push(("EXECUTOR", escape_controls(&receipt.executor)));
         rows.push(("RECEIPT", format!("partition {}, log index {}", receipt.partition, receipt.log_index)));

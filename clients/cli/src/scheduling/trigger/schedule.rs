@@ -147,7 +147,7 @@ pub async fn run(context: &mut Context, options: ScheduleOptions) -> Result<u8, 
     let response = context.client.schedule_request(request).await?;
     context.out.print_json_or_line(&response, &describe_scheduled(&response, if_exists))?;
     context.out.flush()?;
-    warn_if_ended(context.out.format, &response, if_exists);
+    warn_if_trigger_already_ended(context.out.format, &response, if_exists);
     Ok(0)
 }
 
@@ -166,7 +166,7 @@ impl ContentOptions {
             payload,
             labels: label_map(&self.labels)?,
             priority: priority.into(),
-            retry: self.retry.policy(),
+            retry: self.retry.policy_if_given(),
             late: self
                 .skip_when_later_than
                 .map(|lateness| LatePolicy { skip_when_later_than: Some(duration::to_proto(lateness)) }),
@@ -206,7 +206,7 @@ fn has_ended(response: &ScheduleResponse) -> bool {
 }
 
 /// Warns if a request has succeeded without scheduling anything, because its id names a trigger that has ended.
-pub(super) fn warn_if_ended(format: Format, response: &ScheduleResponse, if_exists: IfExists) {
+pub(super) fn warn_if_trigger_already_ended(format: Format, response: &ScheduleResponse, if_exists: IfExists) {
     if !has_ended(response) {
         return;
     }
@@ -223,7 +223,9 @@ fn read_batch(file: &Path, if_exists: IfExists) -> Result<Vec<ScheduleRequest>, 
         .map_err(|error| Failure::usage("--batch", error.to_string(), "one request in JSON on each line"))?;
     let mut items = Vec::new();
     // Parse all lines before sending any, so that a typo in the last line schedules nothing.
-    for (number, line) in text.lines().enumerate().filter(|(_, line)| !input::text::normalize_ascii(line).is_empty()) {
+    for (number, line) in
+        text.lines().enumerate().filter(|(_, line)| !input::text::fold_lookalikes_and_trim(line).is_empty())
+    {
         items.push(parse_line(line).map_err(|failure| {
             let message = format!("line {}: {}", number + 1, failure.message());
             Failure::usage("--batch", message, r#"{"topic":"orders","id":"order-1","in":"5m","payloadText":"hi"}"#)
@@ -256,7 +258,7 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
             match held_back.map(Err).or_else(|| responses.next()).expect("every item that was sent has a result") {
                 Ok(response) => {
                     already_ended += usize::from(has_ended(&response));
-                    warn_if_ended(context.out.format, &response, item.if_exists());
+                    warn_if_trigger_already_ended(context.out.format, &response, item.if_exists());
                     results.record_success(
                         &response.id,
                         json::to_value(&response)?,
@@ -278,17 +280,17 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
         context.out.format,
         &format!("{} scheduled, {} refused{note}", results.success_count - already_ended, results.failure_count()),
     );
-    results.print(context)
+    results.print_and_get_exit_code(context)
 }
 
 /// Reads a request that may have `at` or `in` instead of `when`. They are parsed as on the command line.
-pub(super) fn read_with_due_time<M: Name + Default>(
+pub(super) fn parse_request_with_due_time<M: Name + Default>(
     object: RawJson<'_>,
     when_field: fn(&mut M) -> &mut Option<When>,
 ) -> Result<M, Failure> {
     let when = match (text_member(object, "at")?, text_member(object, "in")?) {
         (Some(_), Some(_)) => return Err(Failure::error("at and in exclude each other")),
-        (Some(at), None) => Some(time_arguments::parse_at(&at)?),
+        (Some(at), None) => Some(time_arguments::parse_at_option(&at)?),
         (None, Some(after)) => {
             Some(when::When::After(duration::to_proto(duration::parse(&after).map_err(Failure::error)?)))
         }
@@ -299,7 +301,7 @@ pub(super) fn read_with_due_time<M: Name + Default>(
     let is_left_out =
         |(name, value): &Member<'_>| has_text && name == "payload" && value.decode_string() == Ok(Some("".into()));
     let members = object.members_except(&["at", "in"]).map_err(json_failure)?.filter(|member| !is_left_out(member));
-    let mut request = protojson::from_members(members).map_err(json_failure)?;
+    let mut request = protojson::message_from_object_members(members).map_err(json_failure)?;
     if let Some(when) = when {
         let before = when_field(&mut request).get_or_insert_default().when.replace(when.clone());
         if before.is_some_and(|before| before != when) {
@@ -325,7 +327,7 @@ fn json_failure(error: JsonError) -> Failure {
 /// Parses one line of a batch.
 fn parse_line(line: &str) -> Result<ScheduleRequest, Failure> {
     let line = Document::parse(line).map_err(json_failure)?;
-    let mut request = read_with_due_time(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
+    let mut request = parse_request_with_due_time(line.json(), |request: &mut ScheduleRequest| &mut request.when)?;
     if request.when.is_none() && !request.has_links() {
         return Err(Failure::error("a due time is required: at, in or when"));
     }

@@ -7,7 +7,7 @@ use proto::v1::operation_result::Result as OperationResult;
 use proto::v1::{IfExists, Operation, RescheduleRequest, ScheduleRequest, TransactRequest};
 use protojson::{Error as JsonError, RawJson};
 
-use super::schedule::{describe_scheduled, read_with_due_time, warn_if_ended};
+use super::schedule::{describe_scheduled, parse_request_with_due_time, warn_if_trigger_already_ended};
 use crate::common::failure::Failure;
 use crate::common::output::print_note;
 use crate::common::table::escape_controls;
@@ -49,7 +49,7 @@ pub async fn run(context: &mut Context, options: TransactOptions) -> Result<u8, 
                 (&operation.operation, &result)
             {
                 context.out.flush()?;
-                warn_if_ended(context.out.format, response, request.if_exists());
+                warn_if_trigger_already_ended(context.out.format, response, request.if_exists());
             }
         }
     }
@@ -92,7 +92,10 @@ fn split_operations(text: &str) -> Result<(TransactRequest, Vec<RawJson<'_>>), J
         [body] if body.is_object() && body.get("operations")?.is_some() => {
             let list = body.get("operations")?.filter(|list| list.is_list());
             let list = list.ok_or_else(|| JsonError::for_field("operations", "expected a list"))?;
-            Ok((protojson::from_members(body.members_except(&["operations"])?)?, list.items()?.collect()))
+            Ok((
+                protojson::message_from_object_members(body.members_except(&["operations"])?)?,
+                list.items()?.collect(),
+            ))
         }
         _ => Ok((TransactRequest::default(), values)),
     }
@@ -103,16 +106,18 @@ fn parse_operation(value: RawJson<'_>) -> Result<Operation, String> {
     let failure_message = |failure: Failure| failure.message().to_owned();
     // `schedule` and `reschedule` are parsed separately, because they may have `at` or `in`, which the protocol lacks.
     let untimed_members = value.members_except(&["schedule", "reschedule"]).map_err(json_message)?;
-    let untimed: Operation = protojson::from_members(untimed_members).map_err(json_message)?;
+    let untimed: Operation = protojson::message_from_object_members(untimed_members).map_err(json_message)?;
     let mut kinds = Vec::from_iter(untimed.operation);
     if let Some(object) = value.get("schedule").map_err(json_message)? {
         kinds.push(OperationKind::Schedule(
-            read_with_due_time(object, |request: &mut ScheduleRequest| &mut request.when).map_err(failure_message)?,
+            parse_request_with_due_time(object, |request: &mut ScheduleRequest| &mut request.when)
+                .map_err(failure_message)?,
         ));
     }
     if let Some(object) = value.get("reschedule").map_err(json_message)? {
         kinds.push(OperationKind::Reschedule(
-            read_with_due_time(object, |request: &mut RescheduleRequest| &mut request.when).map_err(failure_message)?,
+            parse_request_with_due_time(object, |request: &mut RescheduleRequest| &mut request.when)
+                .map_err(failure_message)?,
         ));
     }
     if kinds.len() > 1 {

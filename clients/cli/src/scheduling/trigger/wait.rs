@@ -28,7 +28,7 @@ pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: W
             let failure = Failure::error(format!("{escaped_id} has not ended within {}", duration::format(wait_max)));
             return Err(failure
                 .with_exit_code(EXIT_UNAVAILABLE)
-                .with_default_hint("a longer --for, or `bosingak trigger explain ID`"));
+                .with_hint_if_missing("a longer --for, or `bosingak trigger explain ID`"));
         }
         other => other?,
     };

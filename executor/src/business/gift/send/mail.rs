@@ -48,7 +48,9 @@ enum MailProgress {
 
 impl MailResultReporter {
     pub(super) fn new(client: &Client, messengers: &Messengers, request: &BeginSendRequest) -> Self {
-        let relay = messengers.for_sending(Channel::Email).filter(|relay| !relay.still_deduplicates(SystemTime::now()));
+        let relay = messengers
+            .provider_for_sending(Channel::Email)
+            .filter(|relay| !relay.deduplicates_key_first_used_at(SystemTime::now()));
         let report = ReportMailRequest {
             namespace: request.namespace.clone(),
             gift_id: request.gift_id.clone(),

@@ -101,7 +101,7 @@ use super::turns::{self, TurnClient};
 use crate::business::interruption::InterruptGuard;
 use crate::business::messengers::{Messenger, Messengers};
 use crate::business::recipient;
-use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER, Report, truncate_error};
+use crate::business::report::{self, ATTEMPTS_WITHOUT_PROVIDER_MAX, Report, truncate_error};
 use crate::business::texts::{self, Subject, Templates, TextValues};
 use mail::MailResultReporter;
 use turn::{ChannelResult, Turn, rejection, sent_report, unknown_report};
@@ -211,9 +211,9 @@ impl SendGift {
                 let account_rejection = request.rejected.iter().rev().find(|rejection| rejection.account);
                 let error = account_rejection.map(|rejection| rejection.error.clone());
                 let error = format!("a provider account must be fixed: {}", error.unwrap_or_default());
-                return Ok(outage_report(&work, turn_number, self.account_retry_after(&request.rejected), error));
+                return Ok(send_later_report(&work, turn_number, self.account_retry_after(&request.rejected), error));
             }
-            if granted.busy && self.messengers.for_sending(channel).is_none() {
+            if granted.busy && self.messengers.provider_for_sending(channel).is_none() {
                 return Ok(Outcome::retry(format!(
                     "the gift needs {channel:?}, for which this executor has no provider"
                 )));
@@ -223,13 +223,14 @@ impl SendGift {
             // restore, `granted.resumed` is always true, and `lost_sends.resumed` has the value without the restore.
             let is_fresh_turn =
                 !granted.busy && !granted.lost.as_ref().map_or(granted.resumed, |lost_sends| lost_sends.resumed);
-            interrupt_guard.allow_stop(
-                is_fresh_turn.then(|| outage_report(&work, turn_number, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
+            interrupt_guard.allow_stop_with_outcome(
+                is_fresh_turn
+                    .then(|| send_later_report(&work, turn_number, Duration::ZERO, INTERRUPTED_REASON.to_owned())),
             );
             if let Err(after) = permits.acquire_only_for(channel).await {
                 let error = format!("the provider of {channel:?} is overloaded or does not respond");
                 return Ok(match is_fresh_turn {
-                    true => outage_report(&work, turn_number, after, error),
+                    true => send_later_report(&work, turn_number, after, error),
                     false => report::snooze_for_provider(delivery, Some(after), &error),
                 });
             }
@@ -254,7 +255,7 @@ impl SendGift {
             if let Some(lost_sends) = granted.lost.take() {
                 // Do not search while the turn is on a channel without a provider. A failed search would end the
                 // handler before it rejects that channel, and leave it recorded that sending has begun there.
-                let provider = self.messengers.for_sending(channel);
+                let provider = self.messengers.provider_for_sending(channel);
                 if provider.is_some() && finder.is_none() {
                     let finder = finder.insert(self.lost_send_finder.get_or_create(&lost_sends, self.listing_delay));
                     let found = finder.find(&self.messengers, &granted, &lost_sends).await;
@@ -286,7 +287,7 @@ impl SendGift {
                         error,
                         "not sent; will retry in the next round"
                     );
-                    return Ok(outage_report(&work, turn_number, Duration::ZERO, error));
+                    return Ok(send_later_report(&work, turn_number, Duration::ZERO, error));
                 }
                 ChannelResult::TurnExpired => {
                     tracing::debug!(gift = work.gift, turn = turn_number, "the turn expired unused; renewing it");
@@ -300,7 +301,8 @@ impl SendGift {
 
     /// Builds the request for the first turn of a delivery.
     fn first_request(&self, delivery: &Delivery, work: &SendWork) -> BeginSendRequest {
-        let without_provider = CHANNELS.into_iter().filter(|channel| self.messengers.for_sending(*channel).is_none());
+        let without_provider =
+            CHANNELS.into_iter().filter(|channel| self.messengers.provider_for_sending(*channel).is_none());
         BeginSendRequest {
             namespace: delivery.namespace().to_owned(),
             gift_id: work.gift.clone(),
@@ -309,7 +311,7 @@ impl SendGift {
             can_wait: true,
             without_provider: without_provider.map(i32::from).collect(),
             // If it has no provider for any remaining channel, the response is `busy`, and the gift does not fail.
-            leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER,
+            leave_to_others: delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER_MAX,
             ..BeginSendRequest::default()
         }
     }
@@ -317,7 +319,7 @@ impl SendGift {
     /// Returns the shortest retry delay of the providers that rejected the gift because of a problem with the account.
     fn account_retry_after(&self, rejected: &[Rejection]) -> Duration {
         let wait = |rejection: &Rejection| {
-            Some(self.messengers.for_sending(rejection.channel())?.account_retry_after(&rejection.error))
+            Some(self.messengers.provider_for_sending(rejection.channel())?.account_retry_after(&rejection.error))
         };
         rejected.iter().filter(|rejection| rejection.account).filter_map(wait).min().unwrap_or_default()
     }
@@ -332,10 +334,13 @@ impl SendGift {
             return ChannelResult::Finished(sent_report(work, channel, String::new()));
         }
         let to = granted.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));
-        let Some(provider) = self.messengers.for_sending(channel) else { return self.skip_channel(grant, to).await };
+        let Some(provider) = self.messengers.provider_for_sending(channel) else {
+            return self.skip_channel(grant, to).await;
+        };
         let Some(to) = to else { return ChannelResult::Rejected(rejection(channel, "NO_ADDRESS")) };
         let turn = self.build_turn(grant, provider, &to);
-        let must_search = granted.resumed && !grant.is_renewal && !provider.still_deduplicates(turn.first_turn_at);
+        let must_search =
+            granted.resumed && !grant.is_renewal && !provider.deduplicates_key_first_used_at(turn.first_turn_at);
         if must_search && let Err(channel_result) = turn.verify_not_sent().await {
             return channel_result;
         }
@@ -370,7 +375,7 @@ impl SendGift {
         match provider.send_before(&message, grant.deadline).await {
             Some(outcome) => turn.handle_send_outcome(outcome).await,
             // A new round has another key, and the provider may have accepted this one in an earlier turn.
-            None if granted.resumed && provider.still_deduplicates(turn.first_turn_at) => {
+            None if granted.resumed && provider.deduplicates_key_first_used_at(turn.first_turn_at) => {
                 ChannelResult::Finished(Outcome::retry("the turn expired"))
             }
             None => ChannelResult::TurnExpired,
@@ -386,7 +391,7 @@ impl SendGift {
             return self.build_turn(grant, provider, &to).verify_not_sent().await.err().unwrap_or(not_configured);
         }
         let error = format!("sending began on {channel:?}, for which this executor has no provider");
-        ChannelResult::Finished(match grant.delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER {
+        ChannelResult::Finished(match grant.delivery.attempt() < ATTEMPTS_WITHOUT_PROVIDER_MAX {
             true => Outcome::retry(error),
             false => unknown_report(grant.work, grant.response.turn, error),
         })
@@ -407,11 +412,11 @@ impl SendGift {
         seller: &str,
     ) -> Option<Message> {
         let language = granted.recipient.as_ref().map_or(Language::Korean, recipient::language);
-        let values = TextValues::from_send_permission(&work.gift, granted, language);
+        let values = TextValues::from_granted_turn(&work.gift, granted, language);
         let text = texts::render(Subject::Gift, &values, language, granted.channel())
             .with_seller_name(seller, granted.channel());
         let template = match granted.channel() {
-            Channel::Kakao => Some(self.templates.fill(Subject::Gift, language, &values)?),
+            Channel::Kakao => Some(self.templates.fill_kakao_template(Subject::Gift, language, &values)?),
             _ => None,
         };
         Some(Message {
@@ -431,7 +436,7 @@ report::impl_handler!(SendGift::send);
 
 /// Reports that the turn sent nothing, through no fault of the gift. Its next round waits for at least the delay
 /// `after`.
-fn outage_report(work: &SendWork, turn: u32, after: Duration, error: String) -> Outcome {
+fn send_later_report(work: &SendWork, turn: u32, after: Duration, error: String) -> Outcome {
     let SendWork { gift, round, .. } = work.clone();
     let after_ms = after.as_millis().try_into().unwrap_or(u64::MAX);
     SendLater { gift, round, error: truncate_error(error), outage: true, after_ms, turn }.to_outcome()

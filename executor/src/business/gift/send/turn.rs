@@ -84,7 +84,7 @@ impl Turn<'_> {
         let is_throttled = outcome.is_throttled();
         // This call repeats one with an unknown outcome, which is allowed only if the provider deduplicates by
         // idempotency key.
-        let is_repeated_call = self.granted.resumed && self.provider.still_deduplicates(self.first_turn_at);
+        let is_repeated_call = self.granted.resumed && self.provider.deduplicates_key_first_used_at(self.first_turn_at);
         match outcome {
             SendOutcome::Accepted { provider_id } => self.finish_as_sent(provider_id),
             SendOutcome::Rejected { code, .. } => self.handle_rejection(&code, is_repeated_call).await,
@@ -98,7 +98,7 @@ impl Turn<'_> {
             SendOutcome::Later { after, error } => {
                 ChannelResult::Finished(self.next_round_report(after, is_throttled, error))
             }
-            SendOutcome::Unknown { error } if self.provider.still_deduplicates(self.first_turn_at) => {
+            SendOutcome::Unknown { error } if self.provider.deduplicates_key_first_used_at(self.first_turn_at) => {
                 ChannelResult::Finished(Outcome::retry(error))
             }
             SendOutcome::Unknown { error } => match self.search_once().await {

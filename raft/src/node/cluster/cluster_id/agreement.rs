@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 
-use crate::group::require_leader;
+use crate::group::require_leading_replica;
 use crate::node::cluster::membership;
 use crate::node::host::NodeInner;
 use crate::types::{Member, TypeConfig};
@@ -32,7 +32,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
         if node.cluster_id.get() != 0 || node.groups[0].running_replica().is_err() {
             continue;
         }
-        let found = match require_leader(&node.groups[0]) {
+        let found = match require_leading_replica(&node.groups[0]) {
             Ok((_, raft_metrics)) => find_or_choose_id(&node, &raft_metrics).await,
             Err(_) => fetch_id_from_leader(&node).await,
         };
@@ -68,7 +68,7 @@ async fn find_or_choose_id(node: &Arc<NodeInner>, raft_metrics: &RaftMetrics<Typ
     }
     node.cluster_id.is_choosing_id.store(true, Ordering::SeqCst);
     node.stop.run_until_cancelled(membership::confirm_leadership(&node.groups[0])).await?.ok()?;
-    let (_, latest_metrics) = require_leader(&node.groups[0]).ok()?;
+    let (_, latest_metrics) = require_leading_replica(&node.groups[0]).ok()?;
     (latest_metrics.current_term == raft_metrics.current_term).then(super::random)
 }
 

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use crate::error::Error;
 use crate::files::{read_text_if_exists, write_atomically};
 use crate::identity::cluster_id::CONFLICT_FILE;
-use crate::net::Caller;
+use crate::net::PeerIdentity;
 use crate::node::host::NodeInner;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ enum CallerDecision {
 fn decide_on_caller(
     own_cluster_id: u64,
     is_initial_member: bool,
-    caller: Caller,
+    caller: PeerIdentity,
     is_known: impl FnOnce() -> bool,
 ) -> CallerDecision {
     if is_initial_member && caller.counts_us_as_member && !is_known() {
@@ -40,7 +40,7 @@ fn decide_on_caller(
 
 impl NodeInner {
     /// Accepts a caller's messages, or returns the reason for closing its connection. It runs for every message.
-    pub(crate) fn check_caller_cluster(&self, caller: Caller) -> Result<(), String> {
+    pub(crate) fn check_caller_cluster(&self, caller: PeerIdentity) -> Result<(), String> {
         let own_cluster_id = self.cluster_id.get();
         if (own_cluster_id != 0 && own_cluster_id == caller.cluster_id) || self.belongs_to_no_cluster() {
             return Ok(());
@@ -76,7 +76,7 @@ impl NodeInner {
     }
 
     /// Fails if another cluster has counted this node as a member, in this run or an earlier one.
-    pub(crate) fn check_no_cluster_conflict(&self) -> Result<(), Error> {
+    pub(crate) fn check_not_in_other_cluster(&self) -> Result<(), Error> {
         let text =
             read_text_if_exists(&self.config.dir.join(CONFLICT_FILE)).map_err(|e| Error::io("read CONFLICT", e))?;
         text.map_or(Ok(()), |peer| Err(self.conflict_error(peer.trim().parse().unwrap_or(0))))
@@ -85,12 +85,13 @@ impl NodeInner {
     fn is_known_node(&self, node: u64) -> bool {
         let is_initial_member = self.initial_members.read().iter().any(|founder| founder.node == node);
         is_initial_member
-            || self.cluster_id.locally_known_member(node).is_some()
-            || self.identity.has_heard_from_node(node)
+            || self.cluster_id.member_in_local_partition_0(node).is_some()
+            || self.data_directory.has_heard_from_node(node)
     }
 
     fn is_initial_member(&self) -> bool {
-        self.cluster_id.is_bootstrapping.load(Ordering::SeqCst) || self.cluster_id.is_founder.load(Ordering::SeqCst)
+        self.cluster_id.is_bootstrapping.load(Ordering::SeqCst)
+            || self.cluster_id.got_id_at_bootstrap.load(Ordering::SeqCst)
     }
 
     fn other_cluster_message(&self) -> String {
@@ -139,7 +140,7 @@ mod tests {
             ("the caller has not copied the id yet", 7, false, 0, true, false, Admit),
             ("this node has not copied the id yet", 0, false, 8, true, false, Admit),
         ] {
-            let caller = Caller { node: 2, cluster_id, counts_us_as_member };
+            let caller = PeerIdentity { node: 2, cluster_id, counts_us_as_member };
             assert_eq!(decide_on_caller(own_cluster_id, is_founder, caller, || is_known), verdict, "{what}");
         }
     }

@@ -7,7 +7,9 @@ use axum::extract::{FromRequest, Request, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::response::Response;
 use node::wire::status::Reason;
-use pages::{ConfirmView, Failure, FieldError, FieldProblem, Notice, TransferField, TransferView};
+use pages::{
+    ConfirmTransferView, ErrorPageKind, FieldError, FieldProblem, NoChangeNotice, TransferField, TransferView,
+};
 use proto::gift::v1;
 use rpc::http::Problem;
 use serde::Deserialize;
@@ -37,7 +39,7 @@ impl FromRequest<PageState> for SubmittedForm {
         let is_form = content_type.eq_ignore_ascii_case("application/x-www-form-urlencoded");
         let body = Bytes::from_request(request, state).await.ok().filter(|_| is_form);
         let form = body.and_then(|body| serde_html_form::from_bytes(&body).ok());
-        form.ok_or_else(|| super::failure_response(state.seller_name(), language, Failure::BadRequest))
+        form.ok_or_else(|| super::failure_response(state.seller_name(), language, ErrorPageKind::BadRequest))
     }
 }
 
@@ -53,8 +55,8 @@ impl TransferInput {
     fn from_form(form: SubmittedForm) -> Option<TransferInput> {
         Some(TransferInput {
             nonce: form.nonce?,
-            name: input::text::normalize_line(&form.name?),
-            contact: input::text::normalize_ascii(&form.contact?),
+            name: input::text::normalize_single_line(&form.name?),
+            contact: input::text::fold_lookalikes_and_trim(&form.contact?),
         })
     }
 
@@ -120,11 +122,11 @@ fn render_form(
     opened: &v1::OpenGiftResponse,
     entered: Option<&TransferInput>,
     errors: Vec<FieldError>,
-    notice: Option<Notice>,
+    notice: Option<NoChangeNotice>,
 ) -> Response {
     let text = |field: fn(&TransferInput) -> &String| entered.map(field).cloned().unwrap_or_default();
     visit.respond(pages::render_transfer_form(&TransferView {
-        token: visit.link_segment.clone(),
+        token: visit.secret_url_segment.clone(),
         base_url: visit.base_path.clone(),
         seller: visit.seller_name.clone(),
         language: visit.language,
@@ -153,7 +155,9 @@ pub(super) async fn review_transfer(
     submitted: SubmittedForm,
 ) -> Response {
     let wants_edit = submitted.edit.is_some();
-    let Some(entered) = TransferInput::from_form(submitted) else { return visit.failure_page(Failure::BadRequest) };
+    let Some(entered) = TransferInput::from_form(submitted) else {
+        return visit.failure_page(ErrorPageKind::BadRequest);
+    };
     let opened = match pages.open_gift(&visit).await {
         Ok(opened) if can_transfer(&opened) => opened,
         Ok(_) => return visit.redirect_to_gift(),
@@ -163,13 +167,13 @@ pub(super) async fn review_transfer(
         return render_form(&visit, &opened, Some(&entered), Vec::new(), None);
     }
     if entered.nonce != opened.nonce {
-        return render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::StaleForm));
+        return render_form(&visit, &opened, Some(&entered), Vec::new(), Some(NoChangeNotice::StaleForm));
     }
     if let Err(errors) = entered.validate() {
         return render_form(&visit, &opened, Some(&entered), errors, None);
     }
-    visit.respond(pages::render_transfer_confirmation(&ConfirmView {
-        token: visit.link_segment.clone(),
+    visit.respond(pages::render_transfer_confirmation(&ConfirmTransferView {
+        token: visit.secret_url_segment.clone(),
         base_url: visit.base_path.clone(),
         seller: visit.seller_name.clone(),
         language: visit.language,
@@ -186,7 +190,9 @@ pub(super) async fn confirm_transfer(
     visit: PageRequest,
     submitted: SubmittedForm,
 ) -> Response {
-    let Some(entered) = TransferInput::from_form(submitted) else { return visit.failure_page(Failure::BadRequest) };
+    let Some(entered) = TransferInput::from_form(submitted) else {
+        return visit.failure_page(ErrorPageKind::BadRequest);
+    };
     let opened = match pages.open_gift(&visit).await {
         Ok(opened) if can_transfer(&opened) => opened,
         // The form was submitted twice or too late. The gift's page shows the current state.
@@ -213,8 +219,12 @@ pub(super) async fn confirm_transfer(
         return render_form(&visit, &opened, Some(&entered), errors, None);
     }
     match PostFailure::from_problem(&problem) {
-        PostFailure::StaleNonce => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::StaleForm)),
-        PostFailure::Retryable => render_form(&visit, &opened, Some(&entered), Vec::new(), Some(Notice::Unavailable)),
+        PostFailure::StaleNonce => {
+            render_form(&visit, &opened, Some(&entered), Vec::new(), Some(NoChangeNotice::StaleForm))
+        }
+        PostFailure::Retryable => {
+            render_form(&visit, &opened, Some(&entered), Vec::new(), Some(NoChangeNotice::Unavailable))
+        }
         PostFailure::StateChanged => visit.redirect_to_gift(),
         PostFailure::NoGift => visit.problem_response(&problem),
     }

@@ -22,9 +22,9 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
-use node::call::Call;
+use node::call::CallContext;
 use node::wire::status::Reason;
-use pages::{Failure, Language, Page, paths};
+use pages::{ErrorPageKind, Language, Page, paths};
 use proto::calls::Request as ApiRequest;
 use proto::gift::v1;
 use rpc::address;
@@ -33,7 +33,7 @@ use rpc::http::Problem;
 use rpc::rate_limit::address::AddressRateLimit;
 use tonic::transport::server::TcpConnectInfo;
 
-use super::{GiftHandler, split_namespace};
+use super::{GiftHandler, split_namespace_and_token};
 
 /// The maximum size of a form. It holds a name and an address with every character escaped, with a wide margin.
 const FORM_BYTES_MAX: usize = 16 << 10;
@@ -54,7 +54,8 @@ struct PageState {
 
 /// Returns the routes of the pages, without a fallback.
 pub(crate) fn router(gifts: GiftHandler) -> Router {
-    let rate_limit = gifts.node.config().gift_page_rate.map(|rate: NonZeroU32| Arc::new(AddressRateLimit::new(rate)));
+    let rate_limit =
+        gifts.node.config().gift_page_requests_per_second.map(|rate: NonZeroU32| Arc::new(AddressRateLimit::new(rate)));
     let pages = PageState { gifts, rate_limit, started: Instant::now(), has_warned_of_proxy: Arc::default() };
     Router::new()
         .route(paths::GIFT, get(show_gift))
@@ -65,7 +66,7 @@ pub(crate) fn router(gifts: GiftHandler) -> Router {
         .route(paths::ACCEPT, post(accept))
         .route(paths::TRANSFER, get(forms::show_transfer_form).post(forms::review_transfer))
         .route(&with_trailing_slash(paths::TRANSFER), get(forms::show_transfer_form))
-        .route(paths::CONFIRM, post(forms::confirm_transfer))
+        .route(paths::CONFIRM_TRANSFER, post(forms::confirm_transfer))
         .method_not_allowed_fallback(method_not_allowed)
         .layer(DefaultBodyLimit::max(FORM_BYTES_MAX))
         .layer(axum::middleware::from_fn_with_state(pages.clone(), limit_rate))
@@ -98,7 +99,7 @@ async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next
             return failure_response(
                 pages.seller_name(),
                 language(request.uri(), headers),
-                Failure::TooManyRequests { retry_after_s },
+                ErrorPageKind::TooManyRequests { retry_after_s },
             );
         }
     }
@@ -108,7 +109,7 @@ async fn limit_rate(State(pages): State<PageState>, request: Request, next: Next
 /// A request for one of a link's pages.
 struct PageRequest {
     /// The link's last path segment. It contains only characters that are safe to put in a page.
-    link_segment: String,
+    secret_url_segment: String,
     /// The prefix of the URLs in the response.
     base_path: String,
     seller_name: String,
@@ -117,20 +118,20 @@ struct PageRequest {
 
 impl PageRequest {
     fn namespace(&self) -> String {
-        split_namespace(&self.link_segment).0.to_owned()
+        split_namespace_and_token(&self.secret_url_segment).0.to_owned()
     }
 
     fn token(&self) -> String {
-        split_namespace(&self.link_segment).1.to_owned()
+        split_namespace_and_token(&self.secret_url_segment).1.to_owned()
     }
 
-    fn failure_page(&self, why: Failure) -> Response {
+    fn failure_page(&self, why: ErrorPageKind) -> Response {
         failure_response(&self.seller_name, self.language, why)
     }
 
     /// Redirects to the gift's page.
     fn redirect_to_gift(&self) -> Response {
-        self.respond(pages::redirect_to_gift(&self.base_path, &self.link_segment, self.language))
+        self.respond(pages::redirect_to_gift(&self.base_path, &self.secret_url_segment, self.language))
     }
 
     /// Responds with a rendered page. A rendering error is a bug in the server: the data was validated less strictly
@@ -140,7 +141,7 @@ impl PageRequest {
             Ok(page) => page_to_response(page),
             Err(error) => {
                 tracing::error!(%error, "rendering a gift page failed");
-                self.failure_page(Failure::Unavailable { retry_after_s: 60 })
+                self.failure_page(ErrorPageKind::Unavailable { retry_after_s: 60 })
             }
         }
     }
@@ -149,12 +150,14 @@ impl PageRequest {
     fn problem_response(&self, problem: &Problem) -> Response {
         let has_reason = |reason: Reason| problem.reason() == reason.api_name();
         if has_reason(Reason::NotFound) || has_reason(Reason::InvalidField) || has_reason(Reason::NotConfigured) {
-            return self.failure_page(Failure::NotFound);
+            return self.failure_page(ErrorPageKind::NotFound);
         }
         if problem.retry_after_s().is_none() {
             tracing::error!(reason = problem.reason(), detail = problem.detail(), "the call for a gift page failed");
         }
-        self.failure_page(Failure::Unavailable { retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S) })
+        self.failure_page(ErrorPageKind::Unavailable {
+            retry_after_s: problem.retry_after_s().unwrap_or(RETRY_AFTER_S),
+        })
     }
 }
 
@@ -168,14 +171,15 @@ impl FromRequestParts<PageState> for PageRequest {
             let is_url_safe = link.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
             is_url_safe && (1..=LINK_CHARS_MAX).contains(&link.len())
         };
-        match link.ok().map(|axum::extract::Path(link)| input::link::token_from_url(&link)).filter(is_valid) {
+        match link.ok().map(|axum::extract::Path(link)| input::link::trimmed_last_path_segment(&link)).filter(is_valid)
+        {
             Some(link) => Ok(PageRequest {
-                link_segment: link,
+                secret_url_segment: link,
                 base_path: paths::relative_base_url(parts.uri.path()),
                 seller_name: state.seller_name().to_owned(),
                 language,
             }),
-            None => Err(failure_response(state.seller_name(), language, Failure::NotFound)),
+            None => Err(failure_response(state.seller_name(), language, ErrorPageKind::NotFound)),
         }
     }
 }
@@ -198,7 +202,7 @@ pub(crate) fn page_to_response(page: Page) -> Response {
     response.body(Body::from(page.body)).unwrap_or_else(|_| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }
 
-fn failure_response(seller: &str, language: Language, why: Failure) -> Response {
+fn failure_response(seller: &str, language: Language, why: ErrorPageKind) -> Response {
     page_to_response(pages::render_failure(seller, language, why))
 }
 
@@ -207,7 +211,7 @@ fn failure_response(seller: &str, language: Language, why: Failure) -> Response 
 async fn method_not_allowed(State(state): State<PageState>, uri: Uri, headers: HeaderMap) -> Response {
     let page = Page {
         status: 405,
-        ..pages::render_failure(state.seller_name(), language(&uri, &headers), Failure::BadRequest)
+        ..pages::render_failure(state.seller_name(), language(&uri, &headers), ErrorPageKind::BadRequest)
     };
     page_to_response(page)
 }
@@ -222,8 +226,8 @@ impl PageState {
     where
         GiftHandler: LeaderHandler<R>,
     {
-        let call = Call::with_timeout(self.gifts.node.config().call_timeout);
-        let ask = async |message, call| self.gifts.call_leader(message, call).await;
+        let call = CallContext::with_timeout(self.gifts.node.config().call_timeout);
+        let ask = async |message, call| self.gifts.handle_or_forward_to_leader(message, call).await;
         rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
@@ -268,7 +272,7 @@ async fn show_gift(State(pages): State<PageState>, visit: PageRequest) -> Respon
     show_with_notice(&pages, &visit, None).await
 }
 
-async fn show_with_notice(pages: &PageState, visit: &PageRequest, notice: Option<pages::Notice>) -> Response {
+async fn show_with_notice(pages: &PageState, visit: &PageRequest, notice: Option<pages::NoChangeNotice>) -> Response {
     match pages.open_gift(visit).await {
         Ok(opened) => visit.respond(pages::render_gift(&view::gift(visit, opened, notice))),
         Err(problem) => visit.problem_response(&problem),
@@ -277,12 +281,12 @@ async fn show_with_notice(pages: &PageState, visit: &PageRequest, notice: Option
 
 /// Accepts the gift for its recipient.
 async fn accept(State(pages): State<PageState>, visit: PageRequest, form: forms::SubmittedForm) -> Response {
-    let Some(nonce) = form.nonce else { return visit.failure_page(Failure::BadRequest) };
+    let Some(nonce) = form.nonce else { return visit.failure_page(ErrorPageKind::BadRequest) };
     let message = v1::AcceptGiftRequest { namespace: visit.namespace(), token: visit.token(), nonce };
     let Err(problem) = pages.call(message).await else { return visit.redirect_to_gift() };
     match PostFailure::from_problem(&problem) {
-        PostFailure::StaleNonce => show_with_notice(&pages, &visit, Some(pages::Notice::StaleForm)).await,
-        PostFailure::Retryable => show_with_notice(&pages, &visit, Some(pages::Notice::Unavailable)).await,
+        PostFailure::StaleNonce => show_with_notice(&pages, &visit, Some(pages::NoChangeNotice::StaleForm)).await,
+        PostFailure::Retryable => show_with_notice(&pages, &visit, Some(pages::NoChangeNotice::Unavailable)).await,
         PostFailure::StateChanged => visit.redirect_to_gift(),
         PostFailure::NoGift => visit.problem_response(&problem),
     }

@@ -2,7 +2,7 @@
 
 use domain::gift::{ERASED_NAME_EN, ERASED_NAME_KO};
 use domain::gifticon;
-use pages::{CodeView, GiftState, GiftView, Language, Notice, ProductView};
+use pages::{CodeView, GiftState, GiftView, Language, NoChangeNotice, ProductView};
 use prost_types::Timestamp;
 use proto::gift::v1;
 use proto::product::v1::CodeForm;
@@ -16,13 +16,13 @@ const DEFAULT_ZONE: &str = "Asia/Seoul";
 const NO_NONCE: &str = "-";
 
 /// Returns the recipient's view of a gift.
-pub(super) fn gift(request: &PageRequest, opened: v1::OpenGiftResponse, notice: Option<Notice>) -> GiftView {
+pub(super) fn gift(request: &PageRequest, opened: v1::OpenGiftResponse, notice: Option<NoChangeNotice>) -> GiftView {
     let state = page_state(&opened);
     let nonce = if opened.nonce.is_empty() { NO_NONCE.to_owned() } else { opened.nonce };
     let gift = opened.gift.unwrap_or_default();
     let zone = gift.recipient.as_ref().map(|recipient| recipient.time_zone.clone());
     GiftView {
-        token: request.link_segment.clone(),
+        token: request.secret_url_segment.clone(),
         base_url: request.base_path.clone(),
         seller: request.seller_name.clone(),
         language: request.language,
@@ -45,7 +45,7 @@ fn sender_name(stored: &str, language: Language) -> String {
     match (stored, language) {
         (ERASED_NAME_EN | ERASED_NAME_KO, Language::English) => ERASED_NAME_EN.to_lowercase(),
         (ERASED_NAME_EN | ERASED_NAME_KO, Language::Korean) => ERASED_NAME_KO.to_owned(),
-        _ => input::text::normalize_line(stored),
+        _ => input::text::normalize_single_line(stored),
     }
 }
 
@@ -54,7 +54,7 @@ fn sender_name(stored: &str, language: Language) -> String {
 pub(super) fn product(gift: Option<&v1::Gift>) -> ProductView {
     let product = gift.and_then(|gift| gift.product.clone()).unwrap_or_default();
     ProductView {
-        image: Some(product.image_url).filter(|image| pages::check_image(image).is_ok()),
+        image: Some(product.image_url).filter(|image| pages::check_image_url(image).is_ok()),
         name: product.name,
         brand: product.brand,
         price_won: Some(product.price_won),
@@ -111,7 +111,7 @@ mod tests {
 
     fn shown(opened: v1::OpenGiftResponse) -> GiftView {
         let visit = PageRequest {
-            link_segment: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
+            secret_url_segment: "AAAAAAAAAAAAAAAAAAAAAAAA".into(),
             base_path: "./".into(),
             seller_name: String::new(),
             language: Language::English,

@@ -3,7 +3,7 @@
 //! its gifts.
 
 use domain::gift::{GiftPrivacyBusiness, PrivacyAction, PrivacyCommand};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::validate::Violations;
 use proto::gift::v1;
@@ -18,13 +18,13 @@ impl AnyNodeHandler<v1::EraseGiftDataRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::EraseGiftDataRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::EraseGiftDataResponse, Error> {
         // This only rejects an invalid request early. Each step parses the person again.
         person::parse_person_to_erase(&message, &self.kakao_directory)?;
         let partition_count = self.node.partitions().len();
         let mut page =
-            Violations::collect(|v| PageStart::parse_token(v, "page_token", &message.page_token, partition_count))?;
+            Violations::run_checks(|v| PageStart::parse_token(v, "page_token", &message.page_token, partition_count))?;
         let mut total = v1::EraseGiftDataResponse::default();
         // After half of the call's time, return a page token instead of starting another step.
         let time_reserve = call.time_left() / 2;
@@ -57,7 +57,7 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         &self,
         namespace: &str,
         message: v1::EraseGiftDataStepRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::EraseGiftDataStepResponse, Error> {
         let partition = self.node.partition(message.partition)?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
@@ -65,7 +65,7 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         }
         let person = person::parse_person_to_erase(&message.request.unwrap_or_default(), &self.kakao_directory)?;
         let (gifts, next) =
-            partition.read_linearizable(|rows| person.find_gifts(rows, namespace, &message.after)).await?;
+            partition.read_linearizable(|rows| person.find_page_of_gifts(rows, namespace, &message.after)).await?;
         // A gift that is still in use is erased when it ends. Until then it counts as pending.
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;

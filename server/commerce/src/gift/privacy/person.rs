@@ -1,7 +1,7 @@
 //! Parses the person whose data is to be erased or searched for.
 
 use domain::gift::PersonIdentifier;
-use input::text::normalize_ascii;
+use input::text::fold_lookalikes_and_trim;
 use node::error::Error;
 use proto::gift::v1;
 
@@ -14,7 +14,7 @@ pub(crate) fn parse_person_to_erase(
 ) -> Result<PersonIdentifier, Error> {
     match (
         request.sender_id.as_str(),
-        normalize_ascii(&request.recipient_address).as_str(),
+        fold_lookalikes_and_trim(&request.recipient_address).as_str(),
         request.recipient_kakao.trim(),
     ) {
         ("", "", "") => {
@@ -24,16 +24,16 @@ pub(crate) fn parse_person_to_erase(
             domain::check_user_id("sender_id", sender).map_err(node::error::invalid_field_from_refusal)?;
             Ok(PersonIdentifier::Id(sender.to_owned()))
         }
-        ("", address, "") => parse_address(address)
+        ("", address, "") => parse_search_email_or_phone(address)
             .ok_or_else(|| Error::invalid("recipient_address", "expected one phone number or one e-mail address")),
         // The directory maps a KakaoTalk user id to the address to which messages are sent.
-        ("", "", id) => Ok(PersonIdentifier::Kakao(id.to_owned(), directory.resolve(id).ok())),
+        ("", "", id) => Ok(PersonIdentifier::Kakao(id.to_owned(), directory.address_of(id).ok())),
         _ => Err(Error::invalid("sender_id", "expected only one of sender_id, recipient_address and recipient_kakao")),
     }
 }
 
 /// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
-pub(crate) fn parse_address(text: &str) -> Option<PersonIdentifier> {
+pub(crate) fn parse_search_email_or_phone(text: &str) -> Option<PersonIdentifier> {
     let in_brackets = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = in_brackets.map_or(text, |(_, address)| address).trim().to_ascii_lowercase();
     if let Some((local, host)) = address.trim_start_matches("mailto:").split_once('@') {
@@ -47,7 +47,7 @@ pub(crate) fn parse_address(text: &str) -> Option<PersonIdentifier> {
 /// Parses a phone number that is searched for, and returns it in E.164. It also accepts a number from a spreadsheet
 /// cell that has lost its leading 0 or +.
 pub(crate) fn parse_search_phone(text: &str) -> Option<String> {
-    input::contact::normalize_phone_in_cell(text).filter(|phone| domain::gift::is_phone(phone))
+    input::contact::normalize_phone_in_cell(text).filter(|phone| domain::gift::is_e164_phone(phone))
 }
 
 #[cfg(test)]

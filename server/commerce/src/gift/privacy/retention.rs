@@ -8,11 +8,11 @@ use bytes::Bytes;
 use domain::gift::{
     self, DELETE_GIFTS_MAX, DeleteGifts, GiftPrivacyBusiness, GiftToDelete, PrivacyAction, PrivacyCommand,
 };
-use domain::ledger::Day;
-use node::call::Call;
+use domain::ledger::KoreanDay;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use proto::gift::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 use scheduler::time::Timestamp;
@@ -38,7 +38,7 @@ impl LeaderHandler<v1::GetGiftRetentionRequest> for GiftHandler {
         _: v1::GetGiftRetentionRequest,
     ) -> Result<v1::GetGiftRetentionResponse, Error> {
         let keep_days =
-            leader.replica.point_read_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
+            leader.replica.small_read_linearizable(|rows| gift::retention_days(rows, leader.namespace)).await?;
         Ok(v1::GetGiftRetentionResponse { keep_days })
     }
 }
@@ -60,15 +60,15 @@ impl LeaderHandler<v1::SetGiftRetentionRequest> for GiftHandler {
 /// stores no progress, so a new leader starts from the beginning.
 pub(crate) async fn run(handler: GiftHandler, partition: Partition) {
     // By namespace: the day of its last complete pass in Korean time, and the retention in days that it used.
-    let mut last_passes: BTreeMap<String, (Day, u32)> = BTreeMap::new();
+    let mut last_passes: BTreeMap<String, (KoreanDay, u32)> = BTreeMap::new();
     loop {
-        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(partition) = partition.replica_if_leader().filter(may_delete_now) else { continue };
         let settings =
             handler.node.settings_replica().and_then(|replica| replica.read_local(gift::retention_days_by_namespace));
         let mut has_failed = false;
         for (namespace, keep_days) in settings.unwrap_or_default() {
-            let todays_pass = (Day::containing(partition.current_time()), keep_days);
+            let todays_pass = (KoreanDay::containing(partition.current_time()), keep_days);
             if last_passes.get(&namespace) == Some(&todays_pass) {
                 continue;
             }
@@ -96,7 +96,7 @@ fn may_delete_now(replica: &Replica) -> bool {
 }
 
 fn is_deletion_hour(now: Timestamp) -> bool {
-    DELETION_HOURS.contains(&(now.since(Day::containing(now).start()).as_millis() / 3_600_000))
+    DELETION_HOURS.contains(&(now.since(KoreanDay::containing(now).start()).as_millis() / 3_600_000))
 }
 
 /// The reason why a pass ended early.
@@ -194,7 +194,8 @@ impl DeletionPass<'_> {
     /// replica may lack an operator's latest change.
     async fn confirm_retention(&self) -> Result<(), PassAborted> {
         let request = v1::GetGiftRetentionRequest { namespace: self.namespace.to_owned() };
-        let current = self.handler.call_leader(request, Call::with_timeout(CONFIRM_TIMEOUT)).await?;
+        let current =
+            self.handler.handle_or_forward_to_leader(request, CallContext::with_timeout(CONFIRM_TIMEOUT)).await?;
         if current.keep_days == self.keep_days { Ok(()) } else { Err(PassAborted::Interrupted) }
     }
 

@@ -1,7 +1,7 @@
 //! Starts a turn of a gift, and serves the other calls of the executors that send gifts. A *link* here is the
 //! recipient's secret URL. Prepared gifts have a faster path, in `turns`.
 
-use domain::Kind;
+use domain::CommandKind;
 use domain::gift::{self, Gift, GiftSecrets, SendAttempt, SendTurn};
 use node::error::{Error, not_found};
 use node::partition::Replica;
@@ -43,14 +43,14 @@ impl GiftHandler {
         let read = |rows: &dyn Read| gift::get(rows, namespace, &message.gift_id);
         let stored = match local_gift {
             Some(gift) => Some(gift),
-            None => match partition.point_read_local(read)? {
+            None => match partition.small_read_local(read)? {
                 Some(gift) => Some(gift),
-                None => partition.point_read_linearizable(read).await?,
+                None => partition.small_read_linearizable(read).await?,
             },
         };
         let gift = stored.ok_or_else(|| not_found(partition.number(), "gift"))?;
         let skipped_channels = turn_request::channels_to_skip(&message, &gift);
-        if let Some(channel) = turn_request::next_channel_if_unavailable(&message, &gift, &skipped_channels) {
+        if let Some(channel) = turn_request::next_channel_executor_cannot_use(&message, &gift, &skipped_channels) {
             let channel = convert::channel_to_proto(channel).into();
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
@@ -67,12 +67,12 @@ impl GiftHandler {
             .collect();
         // A new link or code may collide with that of another gift. The command is then repeated with other secrets.
         let attempt = |attempt_number| {
-            let command = Kind::BeginSend(gift::BeginSend {
+            let command = CommandKind::BeginSend(gift::BeginSend {
                 gift_id: gift.id.clone(),
                 // The gift's retry round, from the payload of its send trigger.
                 round: message.round,
                 rejected: rejected.clone(),
-                secrets: Some(derivation::first_secrets(
+                secrets: Some(derivation::first_link_and_code(
                     vault,
                     namespace,
                     &gift,
@@ -85,9 +85,9 @@ impl GiftHandler {
                 nonce: message.nonce,
                 without_provider: skipped_channels.iter().copied().map(i32::from).collect(),
             });
-            partition.commit(namespace, command)
+            partition.commit_enum_style_command(namespace, command)
         };
-        let reply = collisions::retry_with_new_secret(attempt).await?;
+        let reply = collisions::retry_on_secret_collision(attempt).await?;
         let turn = reply.turn.unwrap_or_default();
         let gift = reply.gift.unwrap_or_default();
         // `over` means that nothing is left to send, and `later` that the executor must try again later.
@@ -134,11 +134,11 @@ pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &SendTurn, link: 
         busy: false,
         turn: turn.number,
         channel: convert::channel_to_proto(turn.channel()).into(),
-        // `resumed` means that an earlier attempt may have sent the message. `restored_at` is set by a restore from a
-        // backup.
-        resumed: turn.resumed || gift.restored_at != 0,
-        lost: after_restore::possible_lost_sends(namespace, &gift, turn.resumed),
-        begun: Some(after_restore::earliest_send_time(&gift, turn.begun_at)),
+        // `resumed` means that an earlier attempt may have sent the message. `restored_while_due_at` is set by a
+        // restore from a backup.
+        resumed: turn.resumed || gift.restored_while_due_at != 0,
+        lost: after_restore::possible_sends_by_lost_cluster(namespace, &gift, turn.resumed),
+        begun: Some(after_restore::earliest_possible_send_time(&gift, turn.begun_at)),
         idempotency_key: idempotency_key(namespace, &gift, turn.channel().name()),
         link,
         sender_name: gift.sender.unwrap_or_default().name,
@@ -171,7 +171,7 @@ impl LeaderHandler<v1::ReportMailRequest> for GiftHandler {
                 nonce: message.nonce,
                 ..Default::default()
             };
-            leader.replica.commit(leader.namespace, Kind::ResolveSend(report)).await?;
+            leader.replica.commit_enum_style_command(leader.namespace, CommandKind::ResolveSend(report)).await?;
         }
         Ok(v1::ReportMailResponse {})
     }
@@ -202,7 +202,7 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
         Ok(v1::GetLinkResponse {
             link,
             channel: convert::channel_to_proto(attempt.channel()).into(),
-            begun: (attempt.at != 0).then(|| after_restore::earliest_send_time(&gift, attempt.at)),
+            begun: (attempt.at != 0).then(|| after_restore::earliest_possible_send_time(&gift, attempt.at)),
             idempotency_key: idempotency_key(leader.namespace, &gift, attempt.channel().name()),
             recipient: Some(people::party_to_proto(gift.recipient.unwrap_or_default())),
         })
@@ -212,7 +212,7 @@ impl LeaderHandler<v1::GetLinkRequest> for GiftHandler {
 /// Returns the idempotency key, which all attempts for one gift, channel and retry round share. A new round starts only
 /// if the previous message was certainly not accepted.
 fn idempotency_key(namespace: &str, gift: &Gift, channel: &str) -> String {
-    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.retry_round);
     format!("{}{round}", derivation::idempotency_key_prefix(namespace, gift, channel))
 }
 

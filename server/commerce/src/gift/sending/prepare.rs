@@ -10,11 +10,11 @@ use node::Node;
 use node::error::Error;
 use node::partition::{Partition, Replica};
 use node::security::vault::Vault;
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use scheduler::lane::{Class, LaneId, Position};
 use scheduler::time::Timestamp;
 
-use crate::gift::derivation::first_secrets;
+use crate::gift::derivation::first_link_and_code;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each batch, as a multiple of the time that it took. So a busy partition prepares more slowly.
@@ -31,7 +31,7 @@ pub(crate) async fn run(node: Node, partition: Partition) {
     let burst_gifts_min = if node.clock().is_virtual() { 0 } else { node.config().gift_prepare_threshold };
     let mut progress = ReadPositions::new();
     loop {
-        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let replica = partition.replica_if_leader().filter(|_| burst_gifts_min > 0);
         let (Some(replica), Ok(vault)) = (replica, node.commerce_vault()) else { continue };
         let now = replica.current_time();
@@ -52,7 +52,7 @@ async fn prepare_upcoming_bursts(
     for topic in replica.published_state().topics().iter().filter(|topic| topic.name == GIFT_SEND_TOPIC) {
         let lane = topic.lane(Class::High);
         let now = replica.current_time();
-        let minutes = replica.point_read_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
+        let minutes = replica.small_read_local(|rows| prepared::busy_minutes(rows, lane, now, burst_gifts_min))?;
         bursts.extend(minutes.into_iter().map(|minute| (minute, lane, topic.namespace.clone())));
     }
     bursts.sort();
@@ -88,7 +88,8 @@ async fn prepare_minute(
             .read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, BATCH_GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
         // 1 is the first attempt to derive secrets that no other gift has.
-        let secrets_of = |gift| Some(first_secrets(vault, namespace, gift, replica.feature_level_for_writes(), 1));
+        let secrets_of =
+            |gift| Some(first_link_and_code(vault, namespace, gift, replica.feature_level_for_writes(), 1));
         let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift_id: gift.id.clone() };
         let prepare: Vec<Prepare> = gifts.iter().map(to_prepare).collect();
         if !prepare.is_empty() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use domain::gift::prepared::{self, PreparedGiftBusiness, UnsettledGift};
 use node::error::Error;
 use node::partition::{Partition, Replica};
-use node::time::clock::sleep_until_aligned_tick;
+use node::time::clock::sleep_until_process_wide_tick;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -61,7 +61,7 @@ pub(crate) async fn run(pacer: SettlementPacer, partition: Partition) {
     // A position in the queue of unsettled gifts. Starting there avoids a scan over the deleted rows before it.
     let mut settled_below = 0;
     loop {
-        sleep_until_aligned_tick(CHECK_INTERVAL).await;
+        sleep_until_process_wide_tick(CHECK_INTERVAL).await;
         let Some(replica) = partition.replica_if_leader() else { continue };
         if let Err(error) = settle_waiting_gifts(&replica, &pacer, &mut settled_below).await {
             tracing::debug!(partition = replica.number(), %error, "settling gifts was interrupted");
@@ -78,7 +78,7 @@ async fn settle_waiting_gifts(
     let mut from = *settled_below;
     let mut last_rejection = None;
     loop {
-        let waiting = replica.point_read_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
+        let waiting = replica.small_read_local(|rows| prepared::list_unsettled(rows, from, GIFTS_PER_BATCH))?;
         let Some((last, _)) = waiting.last() else { break };
         from = last + 1;
         let gifts = waiting.into_iter().map(|(_, gift)| gift).collect();
@@ -116,7 +116,7 @@ async fn settle(replica: &Replica, gifts: &[UnsettledGift]) -> Result<Result<(),
     };
     // The recipients have these gifts already, so a full disk must not keep them from expiring and being refunded.
     match replica.commit_even_if_disk_low::<PreparedGiftBusiness>(&gifts[0].namespace, command).await {
-        Err(error @ Error::Domain { .. }) => Ok(Err(error)),
+        Err(error @ Error::BusinessRefused { .. }) => Ok(Err(error)),
         answer => answer.map(|_| Ok(())),
     }
 }

@@ -28,7 +28,7 @@ pub(crate) fn check_list_lengths(request: &BeginSendRequest) -> Result<(), Error
 /// already have been sent. So nothing is skipped in that case.
 pub(crate) fn channels_to_skip(request: &BeginSendRequest, gift: &Gift) -> Vec<Channel> {
     let channels = unconfigured_channels(request);
-    let may_have_been_sent = gift.restored_at != 0 && gift.next_channel(&channels).channel.is_none();
+    let may_have_been_sent = gift.restored_while_due_at != 0 && gift.next_channel(&channels).channel.is_none();
     if may_have_been_sent { Vec::new() } else { channels }
 }
 
@@ -38,13 +38,13 @@ fn unconfigured_channels(request: &BeginSendRequest) -> Vec<Channel> {
 
 /// Returns the gift's next channel if the executor cannot send on it now: it has no capacity there, or it has no
 /// provider and leaves the gift to other executors. A stale `gift` can only postpone the turn.
-pub(crate) fn next_channel_if_unavailable(
+pub(crate) fn next_channel_executor_cannot_use(
     request: &BeginSendRequest,
     gift: &Gift,
     skipped_channels: &[Channel],
 ) -> Option<Channel> {
     // A round is one pass over the gift's channels, counted from 1. The request has that of its trigger's payload.
-    let retry_round = gift.send_progress.as_ref().map_or(1, |sending| sending.round);
+    let retry_round = gift.send_progress.as_ref().map_or(1, |sending| sending.retry_round);
     let gets_turn = matches!(gift.state(), State::Reserved | State::Sending) && retry_round == request.round;
     // A provider's rejections must reach the log, because they end the previous turn.
     if !request.rejected.is_empty() || !gets_turn {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use domain::gift::prepared::{self, BeginFirstTurn, PreparedGiftBusiness};
 use domain::gift::{self, Gift, GiftSecrets, SendProgress};
 use futures::future::join_all;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::partition::Replica;
 use node::wire::status;
@@ -58,7 +58,7 @@ impl AnyNodeHandler<v1::BatchBeginSendRequest> for GiftHandler {
         &self,
         _: &str,
         message: v1::BatchBeginSendRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::BatchBeginSendResponse, Error> {
         if message.items.len() > BATCH_ITEMS_MAX {
             return Err(Error::invalid(
@@ -105,7 +105,7 @@ impl GiftHandler {
         &self,
         (index, item): (usize, BeginSendRequest),
         local_gift: Option<Gift>,
-        call: Call,
+        call: CallContext,
     ) -> (usize, Result<BeginSendResponse, Error>) {
         let turn = async {
             let (namespace, partition) = self.validate_and_find_partition(&item.namespace, &item.gift_id)?;
@@ -117,7 +117,7 @@ impl GiftHandler {
         (index, turn.await)
     }
 
-    async fn begin_local_turns(&self, group: LocalItems, call: Call) -> IndexedResults {
+    async fn begin_local_turns(&self, group: LocalItems, call: CallContext) -> IndexedResults {
         let mut gifts = read_gifts(&group);
         let mut results = self.begin_prepared_turns(&group, &mut gifts).await;
         let remaining = group.items.into_iter().zip(gifts).zip(&results).filter(|(_, result)| result.is_none());
@@ -144,7 +144,7 @@ impl GiftHandler {
             // `begin_turn` handles all other cases. It also replaces a link that was prepared with another gift key.
             if let Some(channel) = next.channel
                 && turn_request::check_list_lengths(item).is_ok()
-                && turn_request::next_channel_if_unavailable(item, gift, &skipped_channels).is_none()
+                && turn_request::next_channel_executor_cannot_use(item, gift, &skipped_channels).is_none()
                 && let Ok(link) = self.link_url(&group.namespace, &gift.id, Some(secrets))
                 && let Ok(expiry) = self.expiry_times(&group.replica, gift)
             {
@@ -176,7 +176,7 @@ impl GiftHandler {
                 |(_, secrets): &mut GiftWithSecrets| secrets.as_ref().is_some_and(|secrets| secrets.link == grant.link);
             let Some((mut gift, _)) = gifts[*index].take_if(has_same_link) else { continue };
             gift.expires_at = *expires_at;
-            gift.send_progress = Some(SendProgress { round: 1, ..SendProgress::default() });
+            gift.send_progress = Some(SendProgress { retry_round: 1, ..SendProgress::default() });
             let response = turn_response(&group.namespace, *gift, &grant.to_send_turn(), std::mem::take(link));
             results[*index] = Some((group.items[*index].0, Ok(response)));
         }
@@ -187,7 +187,7 @@ impl GiftHandler {
 /// Reads the gift of each item from the local replica. An element is `None` if that fails; `begin_turn` then reports
 /// the reason.
 fn read_gifts(group: &LocalItems) -> Vec<Option<GiftWithSecrets>> {
-    let gifts = group.replica.point_read_local(|rows| {
+    let gifts = group.replica.small_read_local(|rows| {
         let read_one = |(_, item): &(usize, BeginSendRequest)| {
             // `round` is the retry round, counted from 1. `turn` and `rejected` report the channels that rejected the
             // gift in an earlier turn.

@@ -11,8 +11,8 @@ pub(crate) mod waiting_room;
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
-use domain::sale::{self, Kind, LineAction, LineStatus, MoveInLine, PlaceState, State};
-use node::call::Call;
+use domain::sale::{self, CommandKind, LineAction, LineStatus, MoveInLine, PlaceState, State};
+use node::call::CallContext;
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::partition::{Partition, Replica};
@@ -58,7 +58,7 @@ impl Default for PlaceRateLimit {
 
 impl PlaceRateLimit {
     /// Counts a call against its token's quota. Calls without a token, which have generation 0, are not limited here.
-    pub fn count_call(&self, kind: LineCall, sale_id: &str, place_ref: &PlaceRef) -> Result<(), Error> {
+    pub fn count_or_reject_call(&self, kind: LineCall, sale_id: &str, place_ref: &PlaceRef) -> Result<(), Error> {
         if place_ref.created_generation == 0 {
             return Ok(());
         }
@@ -97,17 +97,17 @@ impl SaleHandler {
         let partition = leader.replica.number();
         let stored = leader
             .replica
-            .point_read_linearizable(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
+            .small_read_linearizable(|rows| sale::line_status(rows, leader.namespace, &command.sale, &command.user))
             .await?;
         let stored = stored.ok_or_else(|| not_found(partition, "sale"))?;
         if !stored
-            .is_changed_by(&command, leader.replica.current_time())
-            .map_err(|refusal| Error::Domain { partition, refusal })?
+            .would_be_changed_by(&command, leader.replica.current_time())
+            .map_err(|refusal| Error::BusinessRefused { partition, refusal })?
         {
             return Ok((stored, true));
         }
-        let outcome = self.commit_sale_command(leader, Kind::MoveInLine(command)).await?;
-        let sale::Answer { sale, line, place, .. } = outcome.answer;
+        let outcome = self.commit_sale_command(leader, CommandKind::MoveInLine(command)).await?;
+        let sale::Answer { sale, line_counters: line, place, .. } = outcome.answer;
         Ok((LineStatus { sale: sale.unwrap_or_default(), line: line.unwrap_or_default(), place }, outcome.replayed))
     }
 
@@ -120,7 +120,7 @@ impl SaleHandler {
         user: &str,
     ) -> Result<v1::Place, Error> {
         let place_ref = self.identify_place(leader.namespace, &sale, token, user)?;
-        self.memory.place_rate_limit.count_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
+        self.memory.place_rate_limit.count_or_reject_call(LineCall::EnterOrLeave, &sale, &place_ref)?;
         let PlaceRef { user, created_generation } = place_ref;
         let (status, _) = self
             .move_in_line(leader, MoveInLine { sale, user, action: action.into(), created_generation, priority: false })
@@ -135,16 +135,16 @@ impl SaleHandler {
         namespace: &str,
         place_ref: &PlaceRef,
         request: &v1::GetPlaceRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &request.sale_id);
         let read = |rows: &dyn Read| sale::line_status(rows, namespace, &request.sale_id, &place_ref.user);
         let has_place = |stored: &LineStatus| {
             stored.place.as_ref().is_some_and(|place| place.created_generation >= place_ref.created_generation)
         };
-        let (now, from_replica) = match partition.complete_replica() {
+        let (now, from_replica) = match partition.usable_replica() {
             _ if place_ref.created_generation == 0 => (Timestamp::MIN, None),
-            Some(replica) => (replica.time_for_expiry_checks(), replica.point_read_local(read).ok().flatten()),
+            Some(replica) => (replica.time_for_expiry_checks(), replica.small_read_local(read).ok().flatten()),
             // Query the rows instead of forwarding the request, which would count against the token's quota at the
             // leader too.
             None => {
@@ -163,7 +163,7 @@ impl SaleHandler {
                 None => {
                     let replica = partition.require_local_replica()?;
                     let now = replica.time_for_expiry_checks();
-                    let stored = replica.point_read_linearizable(read).await?;
+                    let stored = replica.small_read_linearizable(read).await?;
                     (now, stored.filter(has_place).ok_or_else(|| not_found(partition.number(), "place"))?)
                 }
             },
@@ -188,7 +188,7 @@ impl SaleHandler {
         namespace: &str,
         sale_id: &str,
         user: &str,
-        call: Call,
+        call: CallContext,
     ) -> Result<(Timestamp, Option<LineStatus>), Error> {
         let query =
             PlaceQuery { namespace: namespace.to_owned(), sale_id: sale_id.to_owned(), user_id: user.to_owned() };
@@ -206,12 +206,12 @@ impl SaleHandler {
         status: &LineStatus,
         seen_position: u32,
         now: Timestamp,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::Place, Error> {
         let partition = self.node.partition_of(namespace, &status.sale.id);
         // A user who missed the offer may be due to wait again. Show that even before its trigger has run, because
         // clients stop polling an expired place.
-        let rejoined = status.after_due_rejoin(now);
+        let rejoined = status.preview_rejoin_if_due(now);
         let status = rejoined.as_ref().unwrap_or(status);
         let place = status.place.as_ref().ok_or_else(|| not_found(partition.number(), "place"))?;
         let sale_closed = status.sale.state(now) == State::Closed;
@@ -224,7 +224,7 @@ impl SaleHandler {
         // further ahead.
         let position =
             saturating_u32(status.line.position(place)).min(if seen_position == 0 { u32::MAX } else { seen_position });
-        let wait_ms = status.estimated_wait_ms(position.into(), partition.estimated_time().max(now));
+        let wait_ms = status.estimated_wait_ms(position.into(), partition.current_time_for_estimates().max(now));
         let state = same_variant!(place.state_at(now), PlaceState => v1::PlaceState, [
             Unspecified, Waiting, Active, Completed, Expired,
         ]);
@@ -244,7 +244,7 @@ impl SaleHandler {
             earliest_return: stock.earliest_hold_end_ms.map(crate::times::proto_time),
             availability: stock.availability,
             sale_closed,
-            rejoins: place.rejoins,
+            rejoins: place.rejoin_count,
             sale_title: status.sale.title.clone(),
             sale_opens_at: optional_proto_time(status.sale.opens_at)
                 .filter(|_| status.sale.state(now) == State::Scheduled),
@@ -308,10 +308,10 @@ impl AnyNodeHandler<v1::GetPlaceRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::GetPlaceRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::GetPlaceResponse, Error> {
         let place_ref = self.identify_place(namespace, &message.sale_id, &message.token, &message.user_id)?;
-        self.memory.place_rate_limit.count_call(LineCall::GetPosition, &message.sale_id, &place_ref)?;
+        self.memory.place_rate_limit.count_or_reject_call(LineCall::GetPosition, &message.sale_id, &place_ref)?;
         Ok(v1::GetPlaceResponse { place: Some(self.read_place(namespace, &place_ref, &message, call).await?) })
     }
 }
@@ -335,7 +335,7 @@ impl Query for PlaceQuery {
         let now_ms = replica.time_for_expiry_checks().as_millis();
         Ok(
             match replica
-                .point_read_local(|rows| sale::line_status(rows, &self.namespace, &self.sale_id, &self.user_id))?
+                .small_read_local(|rows| sale::line_status(rows, &self.namespace, &self.sale_id, &self.user_id))?
             {
                 Some(LineStatus { sale, line, place }) => {
                     PlaceSnapshot { now_ms, sale: Some(sale), line: Some(line), place }

@@ -2,7 +2,7 @@
 //! place (their entry in the line) is ACTIVE, which means that they have been let in.
 
 use domain::sale::{self, PlaceState, State};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::wire::status::Reason;
 use proto::sale::v1;
@@ -22,11 +22,11 @@ pub(crate) struct SaleReader<'a> {
 }
 
 /// Fills the field `user_id` of a customer's request, so that it cannot pass for the seller's or another user's.
-pub(crate) fn bind_reader_id(caller: &Caller, user_id: &mut String) -> Result<(), Error> {
+pub(crate) fn bind_user_or_anonymous_id(caller: &Caller, user_id: &mut String) -> Result<(), Error> {
     if matches!(caller, Caller::Public(_)) {
         PUBLIC_USER.clone_into(user_id);
     }
-    caller.bind_user_id(user_id)
+    caller.fill_or_check_user_id(user_id)
 }
 
 impl SaleHandler {
@@ -36,11 +36,11 @@ impl SaleHandler {
         namespace: &str,
         sale: &str,
         reader: SaleReader<'_>,
-        call: Call,
+        call: CallContext,
     ) -> Result<(), Error> {
         let Some(state) = self.place_state_if_denied(namespace, sale, reader, call).await? else { return Ok(()) };
         let partition = self.node.partition_of(namespace, sale).number();
-        Err(Error::Domain { partition, refusal: sale::not_admitted_error(state) })
+        Err(Error::BusinessRefused { partition, refusal: sale::not_admitted_error(state) })
     }
 
     /// Returns the state of the reader's place if the reader may not see the dates and seats of a sale, and otherwise
@@ -50,7 +50,7 @@ impl SaleHandler {
         namespace: &str,
         sale: &str,
         SaleReader { user, line_token: token }: SaleReader<'_>,
-        call: Call,
+        call: CallContext,
     ) -> Result<Option<PlaceState>, Error> {
         if (user.is_empty() && token.is_empty()) || !self.restricts_reads(namespace, sale, call).await? {
             return Ok(None);
@@ -65,7 +65,7 @@ impl SaleHandler {
         Ok(Some(state).filter(|state| *state != PlaceState::Active))
     }
 
-    async fn restricts_reads(&self, namespace: &str, sale: &str, call: Call) -> Result<bool, Error> {
+    async fn restricts_reads(&self, namespace: &str, sale: &str, call: CallContext) -> Result<bool, Error> {
         let read = || async move {
             // Only the sale's settings are needed, so the user is empty.
             let (now, status) =
@@ -83,7 +83,7 @@ impl SaleHandler {
         namespace: &str,
         sale: &str,
         user: String,
-        call: Call,
+        call: CallContext,
     ) -> Result<PlaceState, Error> {
         let (now, status) =
             self.query_line_status(self.node.partition_of(namespace, sale), namespace, sale, &user, call).await?;

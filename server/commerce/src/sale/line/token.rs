@@ -20,14 +20,14 @@ impl PlaceRef {
     /// Returns the token of this place.
     pub fn to_token(&self, vault: &Vault, namespace: &str, sale: &str) -> String {
         let claim = format!("{}.{:x}", BASE64_URL_SAFE_NO_PAD.encode(&self.user), self.created_generation);
-        format!("{claim}.{}", vault.signed_token(&["line", namespace, sale, &claim]))
+        format!("{claim}.{}", vault.signature_of(&["line", namespace, sale, &claim]))
     }
 
     /// Verifies and parses a token. Returns `None` if this cluster did not issue it for this sale.
     pub fn from_token(token: &str, vault: &Vault, namespace: &str, sale: &str) -> Option<PlaceRef> {
         let (claim, proof) = token.trim().rsplit_once('.')?;
         let (user, created_generation) =
-            claim.split_once('.').filter(|_| vault.is_valid_token(&["line", namespace, sale, claim], proof))?;
+            claim.split_once('.').filter(|_| vault.is_valid_signature(&["line", namespace, sale, claim], proof))?;
         let user = String::from_utf8(BASE64_URL_SAFE_NO_PAD.decode(user).ok()?).ok()?;
         Some(PlaceRef { user, created_generation: u64::from_str_radix(created_generation, 16).ok()? })
     }

@@ -1,6 +1,6 @@
 //! An operator's changes to an order: refunding a chosen amount, and extending vouchers.
 
-use domain::sale::{self, ExtendVoucher, Kind, RefundOrder};
+use domain::sale::{self, CommandKind, ExtendVoucher, RefundOrder};
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::sale::v1;
@@ -22,8 +22,10 @@ impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
             "expected a request id, so that a retry does not refund twice".into()
         });
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        let command = v.finish(RefundOrder { sale, order, won, voucher, request_id })?;
-        Ok(v1::RefundOrderResponse { order: Some(self.change_order(leader, Kind::RefundOrder(command)).await?) })
+        let command = v.into_result(RefundOrder { sale, order, won, voucher_number: voucher, request_id })?;
+        Ok(v1::RefundOrderResponse {
+            order: Some(self.propose_order_change(leader, CommandKind::RefundOrder(command)).await?),
+        })
     }
 }
 
@@ -39,8 +41,10 @@ impl LeaderHandler<v1::ExtendVoucherRequest> for SaleHandler {
         let until = (message.valid_until, message.valid_until_local);
         // The second result is the local time as given, which the command does not store.
         let (until, _) = settings::resolve_time(&mut v, "valid_until", until, self.node.time_zones());
-        let command = v.finish(ExtendVoucher { sale, order, vouchers, valid_until: until })?;
-        Ok(v1::ExtendVoucherResponse { order: Some(self.change_order(leader, Kind::ExtendVoucher(command)).await?) })
+        let command = v.into_result(ExtendVoucher { sale, order, voucher_numbers: vouchers, valid_until: until })?;
+        Ok(v1::ExtendVoucherResponse {
+            order: Some(self.propose_order_change(leader, CommandKind::ExtendVoucher(command)).await?),
+        })
     }
 }
 
@@ -50,7 +54,7 @@ fn check_common_fields((sale, order): (&str, &str), reason: &str, operator: &str
     let mut v = Violations::new();
     // An order id has the same format as a trigger id.
     v.check_trigger_id("order_id", order);
-    v.check_name("reason", reason, 1..=200);
-    v.check_name("operator", operator, 0..=64);
+    v.check_and_normalize_name("reason", reason, 1..=200);
+    v.check_and_normalize_name("operator", operator, 0..=64);
     Ok(v)
 }

@@ -1,7 +1,7 @@
 //! Cancels an order, or returns the refund that a cancellation would make.
 
 use domain::payment::{self, RefundObstacle};
-use domain::sale::{self, CancelOrder, Kind};
+use domain::sale::{self, CancelOrder, CommandKind};
 use node::error::{Error, invalid_field_from_refusal};
 use node::validate::Violations;
 use proto::payment::v1::RefundObstacle as Obstacle;
@@ -22,7 +22,7 @@ impl LeaderHandler<v1::CancelOrderRequest> for SaleHandler {
         v.require(message.units == 0 || !message.request_id.is_empty(), "request_id", || {
             "expected a request id when units is set, so that a retry does not cancel more units".into()
         });
-        let order = self.change_order(leader, Kind::CancelOrder(cancel_command(v, message)?)).await?;
+        let order = self.propose_order_change(leader, CommandKind::CancelOrder(cancel_command(v, message)?)).await?;
         Ok(v1::CancelOrderResponse { order: Some(order) })
     }
 }
@@ -42,9 +42,9 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         let order = find_order(leader, &command.sale, &command.order).await?;
         let now = leader.replica.current_time();
         let quote = sale::quote_cancellation(&order, &command, now, leader.replica.feature_level_for_writes())
-            .map_err(|refusal| Error::Domain { partition, refusal })?;
+            .map_err(|refusal| Error::BusinessRefused { partition, refusal })?;
         let payment =
-            leader.replica.point_read_local(|rows| payment::get(rows, leader.namespace, &order.qualified_id()))?;
+            leader.replica.small_read_local(|rows| payment::get(rows, leader.namespace, &order.sale_and_order_id()))?;
         let payment = payment.map(with_refund_deadline);
         let obstacle = match payment.and_then(|payment| payment.refund_obstacle(quote.refund_won(), now)) {
             None => Obstacle::Unspecified,
@@ -72,8 +72,8 @@ fn cancel_command(mut v: Violations, message: v1::CancelOrderRequest) -> Result<
     v.require(vouchers.len() <= 10, "vouchers", || "expected at most 10".into());
     // The order id is checked with the rules for trigger ids.
     v.check_trigger_id("order_id", &order);
-    v.finish(())?;
+    v.into_result(())?;
     let seats = seats.into_iter().map(convert::normalize_seat).collect();
     let expected_refund_won = message.expected_refund_won;
-    Ok(CancelOrder { sale, order, units, seats, vouchers, in_full, request_id, expected_refund_won })
+    Ok(CancelOrder { sale, order, units, seats, voucher_numbers: vouchers, in_full, request_id, expected_refund_won })
 }

@@ -7,10 +7,10 @@ mod adjust;
 mod cancel;
 mod pay;
 
-use domain::sale::{self, Kind, Order, OrderEvaluation, PlaceOrder};
+use domain::sale::{self, CommandKind, Order, OrderEvaluation, PlaceOrder};
 use domain::{CommandOutcome, Reason};
-use node::admission::TriggerIntake;
-use node::call::Call;
+use node::admission::NamespaceAdmission;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::security::vault::Vault;
 use node::validate::Violations;
@@ -20,7 +20,7 @@ use rpc::calls::{AnyNodeHandler, LeaderContext, LeaderHandler};
 use rpc::pagination::{self, ListSource, PagedList, ScannedRows};
 use scheduler::store::{Read, StoreError};
 
-use super::{SaleHandler, convert, find_order, order_with_codes};
+use super::{SaleHandler, convert, find_order, order_to_proto_with_codes};
 
 impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -42,15 +42,15 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             },
             seats: message.seats.into_iter().map(convert::normalize_seat).collect(),
             // The operator's name, if the order is issued manually and free of charge.
-            given_by: v.check_name("given_by", &message.given_by, 0..=64),
+            given_by: v.check_and_normalize_name("given_by", &message.given_by, 0..=64),
             codes: Vec::new(),
         };
-        v.finish(())?;
-        sale::check_order(&order).map_err(invalid_field_from_refusal)?;
+        v.into_result(())?;
+        sale::validate_order_fields(&order).map_err(invalid_field_from_refusal)?;
         let outcome = self.place_order(leader, &order, vault).await;
         let result_to_count = match &outcome {
             Ok(outcome) if outcome.replayed => Some("repeated"),
-            Err(Error::Domain { refusal, .. }) => match refusal.reason() {
+            Err(Error::BusinessRefused { refusal, .. }) => match refusal.reason() {
                 // A reason without a variant of its own, such as SOLD_OUT.
                 Reason::Named => Some(refusal.reason_name.as_str()),
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
@@ -60,7 +60,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
             _ => None,
         };
         if let Some(result) = result_to_count {
-            self.memory.request_tallies.record_response(leader, &order, result);
+            self.memory.request_tallies.count_duplicate_or_rejection(leader, &order, result);
         }
         let outcome = match outcome {
             Ok(outcome) => outcome,
@@ -73,7 +73,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
         Ok(v1::PlaceOrderResponse {
             receipt: Some(convert::commit_receipt(leader.replica.number(), &outcome)),
             replayed: outcome.replayed,
-            order: Some(order_with_codes(leader, order, vault)?),
+            order: Some(order_to_proto_with_codes(leader, order, vault)?),
         })
     }
 }
@@ -90,22 +90,22 @@ impl SaleHandler {
             |rows: &dyn Read| sale::evaluate_order(rows, leader.namespace, leader.replica.current_time(), order);
         // Rejecting without a log entry needs a linearizable read: this node must still lead, and must see every
         // acknowledged change.
-        match leader.replica.point_read_linearizable(evaluate).await? {
+        match leader.replica.small_read_linearizable(evaluate).await? {
             OrderEvaluation::Duplicate(order) => {
                 let log_index = order.log_index;
                 let time = order.placed_at;
-                return Ok(CommandOutcome { answer: *order, replayed: true, log_index, time });
+                return Ok(CommandOutcome { answer: *order, replayed: true, log_index, decided_at_ms: time });
             }
             OrderEvaluation::Rejected(refusal) => {
-                return Err(Error::Domain { partition: leader.replica.number(), refusal: *refusal });
+                return Err(Error::BusinessRefused { partition: leader.replica.number(), refusal: *refusal });
             }
             OrderEvaluation::Placeable(_) => {}
         }
-        let intake = TriggerIntake::for_namespace(&self.node, leader.replica, leader.namespace).await?;
+        let admission = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new order counts as one trigger against the namespace's quota.
         let _quota_reservation =
-            intake.reserve_quota(|rows| Ok(matches!(evaluate(rows)?, OrderEvaluation::Placeable(_)).into())).await?;
-        let command = |codes| Kind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
+            admission.reserve_quota(|rows| Ok(matches!(evaluate(rows)?, OrderEvaluation::Placeable(_)).into())).await?;
+        let command = |codes| CommandKind::PlaceOrder(PlaceOrder { codes, ..order.clone() });
         self.commit_with_new_voucher_codes(leader, vault, (&order.sale, &order.id), order.units, command).await
     }
 }
@@ -119,7 +119,7 @@ impl LeaderHandler<v1::GetOrderRequest> for SaleHandler {
         let vault = self.node.commerce_vault()?;
         sale::check_id("sale_id", &message.sale_id).map_err(invalid_field_from_refusal)?;
         let stored = find_order(leader, &message.sale_id, &message.order_id).await?;
-        let order = order_with_codes(leader, stored, vault)?;
+        let order = order_to_proto_with_codes(leader, stored, vault)?;
         Ok(v1::GetOrderResponse { order: Some(order) })
     }
 }
@@ -129,7 +129,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::ListOrdersRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListOrdersResponse, Error> {
         // `attention` asks for the orders that need manual review.
         let v1::ListOrdersRequest { sale_id, user_id, order_id, .. } = &message;
@@ -139,7 +139,8 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
             v.require(sale_id.is_empty() && user_id.is_empty() && !message.attention, "order_id", || {
                 "expected no value when sale_id, user_id or attention is set".into()
             });
-            let list = v.finish(OrdersById { namespace: namespace.to_owned(), id: order_id.clone() })?;
+            let list =
+                v.into_result(OrdersWithIdAcrossSales { namespace: namespace.to_owned(), id: order_id.clone() })?;
             // `None`: search all partitions.
             let (orders, next_page_token) =
                 pagination::list(&self.node, list, None, call, message.page_size, &message.page_token).await?;
@@ -156,7 +157,7 @@ impl AnyNodeHandler<v1::ListOrdersRequest> for SaleHandler {
             "expected user_id, sale_id or attention".into()
         });
         v.require(!message.attention, "attention", || "expected false when user_id or sale_id is set".into());
-        v.finish(())?;
+        v.into_result(())?;
         // Exports and refunds rely on the complete list of a sale's orders, so only its leader may serve it.
         let sale_partition = (!sale_id.is_empty()).then(|| self.node.partition_of(namespace, sale_id));
         if let Some(partition) = sale_partition
@@ -207,14 +208,14 @@ impl PagedList for OrderList {
 
 /// The orders with an id, at most one in each sale.
 #[derive(Clone, prost::Message)]
-pub(super) struct OrdersById {
+pub(super) struct OrdersWithIdAcrossSales {
     #[prost(string, tag = "1")]
     namespace: String,
     #[prost(string, tag = "2")]
     id: String,
 }
 
-impl PagedList for OrdersById {
+impl PagedList for OrdersWithIdAcrossSales {
     const NAME: &'static str = "orders.with_id";
     type Item = v1::Order;
 
@@ -240,18 +241,23 @@ impl PagedList for OrdersNeedingReview {
 
     fn read(&self, source: ListSource<'_>, after: &str, limit: usize) -> Result<ScannedRows<v1::Order>, StoreError> {
         let orders = sale::orders_in_review(source.rows, &self.namespace, after, limit)?.into_iter();
-        Ok(orders.map(|order| (order.qualified_id(), Some(convert::order_without_codes(order, source)))).collect())
+        Ok(orders.map(|order| (order.sale_and_order_id(), Some(convert::order_without_codes(order, source)))).collect())
     }
 }
 
 impl SaleHandler {
     /// Returns NOT_FOUND if a signed-in user asks about another user's order.
-    pub(crate) async fn check_buyer(&self, caller: &Caller, sale_id: &str, order_id: &str) -> Result<(), Error> {
+    pub(crate) async fn reject_other_users_order(
+        &self,
+        caller: &Caller,
+        sale_id: &str,
+        order_id: &str,
+    ) -> Result<(), Error> {
         let Caller::User(token) = caller else { return Ok(()) };
         let partition = self.node.partition_of(&token.namespace, sale_id);
         // An order's user never changes, so a stale read is enough.
         let read = |rows: &dyn Read| sale::order(rows, &token.namespace, sale_id, order_id);
-        let buyer = match partition.complete_replica().map(|replica| replica.point_read_local(read)) {
+        let buyer = match partition.usable_replica().map(|replica| replica.small_read_local(read)) {
             Some(Ok(Some(order))) => order.user,
             _ => {
                 let request = v1::GetOrderRequest {
@@ -260,7 +266,11 @@ impl SaleHandler {
                     order_id: order_id.into(),
                 };
                 let answer =
-                    Box::pin(self.call_leader(request, Call::with_timeout(self.node.config().call_timeout))).await?;
+                    Box::pin(self.handle_or_forward_to_leader(
+                        request,
+                        CallContext::with_timeout(self.node.config().call_timeout),
+                    ))
+                    .await?;
                 answer.order.unwrap_or_default().user_id
             }
         };

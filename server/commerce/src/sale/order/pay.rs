@@ -1,7 +1,7 @@
 //! Pays an order, and waits for the result.
 
 use domain::payment::{self, Payment, WALLET_PROVIDER};
-use domain::sale::{self, Kind, Order, OrderState, PayOrder};
+use domain::sale::{self, CommandKind, Order, OrderState, PayOrder};
 use domain::subject;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
@@ -9,7 +9,7 @@ use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
 use crate::payment::{TOSS_PROVIDER, await_payment};
-use crate::sale::{SaleHandler, convert, find_order, order_with_codes};
+use crate::sale::{SaleHandler, convert, find_order, order_to_proto_with_codes};
 
 impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -29,10 +29,10 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
             WALLET_PROVIDER => crate::wallet::require_wallets_enabled(&self.node)?,
             _ => v.push("provider", format!("expected {TOSS_PROVIDER} or {WALLET_PROVIDER}")),
         }
-        v.finish(())?;
+        v.into_result(())?;
         let v1::PayOrderRequest { sale_id: sale, order_id: id, payment_key, amount_won, .. } = message;
         let order = find_order(leader, &sale, &id).await?;
-        let payment_id = subject::of_order(&sale, &id);
+        let payment_id = subject::id_of_order(&sale, &id);
         // Only a payment from a wallet may lack a payment key. Its key is then the id of the buyer.
         let payment_key = if has_key { payment_key } else { order.user.clone() };
         let payment = payment::PaymentAuthorization { provider, payment_key, order_id: payment_id.clone(), amount_won };
@@ -40,10 +40,15 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let changes = leader
             .replica
             .published_state()
-            .record_watchers()
+            .business_record_watchers()
             .watch(leader.namespace, &sale::order_watch_id(&payment_id));
         let pay = |codes| {
-            Kind::PayOrder(PayOrder { sale: sale.clone(), order: id.clone(), payment: Some(payment.clone()), codes })
+            CommandKind::PayOrder(PayOrder {
+                sale: sale.clone(),
+                order: id.clone(),
+                payment: Some(payment.clone()),
+                codes,
+            })
         };
         let outcome = self.commit_with_new_voucher_codes(leader, vault, (&sale, &id), order.units, pay).await?;
         let receipt = convert::commit_receipt(leader.replica.number(), &outcome);
@@ -54,10 +59,10 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
                 .await?;
         // The payment was removed again, because its request never reached the provider.
         if payment.is_none() && order.state_at(leader.replica.current_time()) == OrderState::Pending {
-            return Err(Error::PaymentNotReached { partition: leader.replica.number() });
+            return Err(Error::PaymentProviderNotReached { partition: leader.replica.number() });
         }
         Ok(v1::PayOrderResponse {
-            order: Some(order_with_codes(leader, order, vault)?),
+            order: Some(order_to_proto_with_codes(leader, order, vault)?),
             payment: payment.map(crate::payment::payment_to_proto),
             receipt: Some(receipt),
             replayed: outcome.replayed,
@@ -66,9 +71,9 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
 }
 
 fn read_order_and_payment(leader: LeaderContext<'_>, order: &Order) -> Result<(Order, Option<Payment>), Error> {
-    let (order, payment) = leader.replica.point_read_local(|rows| {
+    let (order, payment) = leader.replica.small_read_local(|rows| {
         let current = sale::order(rows, leader.namespace, &order.sale, &order.id)?;
-        Ok((current, payment::get(rows, leader.namespace, &order.qualified_id())?))
+        Ok((current, payment::get(rows, leader.namespace, &order.sale_and_order_id())?))
     })?;
     Ok((order.ok_or_else(|| not_found(leader.replica.number(), "order"))?, payment))
 }

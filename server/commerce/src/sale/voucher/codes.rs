@@ -2,8 +2,8 @@
 
 use domain::CommandOutcome;
 use domain::product::CodeForm;
-use domain::sale::{Kind, Order};
-use domain::secret::Secret;
+use domain::sale::{CommandKind, Order};
+use domain::secret::HashedAndEncryptedSecret;
 use node::error::Error;
 use node::replica::routing;
 use node::security::vault::Vault;
@@ -21,7 +21,7 @@ impl SaleHandler {
         vault: &Vault,
         sale_and_order_id: (&str, &str),
         units: u32,
-        build_command: impl Fn(Vec<Secret>) -> Kind,
+        build_command: impl Fn(Vec<HashedAndEncryptedSecret>) -> CommandKind,
     ) -> Result<CommandOutcome<Order>, Error> {
         let attempt = |_| {
             self.commit_sale_command(
@@ -29,16 +29,17 @@ impl SaleHandler {
                 build_command((0..units).map(|_| generate_code(vault, leader.namespace, sale_and_order_id)).collect()),
             )
         };
-        let CommandOutcome { answer, replayed, log_index, time } = collisions::retry_with_new_secret(attempt).await?;
-        Ok(CommandOutcome { answer: answer.order.unwrap_or_default(), replayed, log_index, time })
+        let CommandOutcome { answer, replayed, log_index, decided_at_ms: time } =
+            collisions::retry_on_secret_collision(attempt).await?;
+        Ok(CommandOutcome { answer: answer.order.unwrap_or_default(), replayed, log_index, decided_at_ms: time })
     }
 }
 
 /// Generates a code. It contains the sale's hash slot, so that a lookup goes to a single partition.
-fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> Secret {
+fn generate_code(vault: &Vault, namespace: &str, (sale, order): (&str, &str)) -> HashedAndEncryptedSecret {
     let code = rpc::codes::generate(CodeForm::Base32, routing::hash_slot(namespace, sale));
     let sealed = vault.encrypt_text(&convert::code_encryption_context(namespace, sale, order), &code);
-    Secret { hash: hash_code(vault, namespace, &code), ciphertext: sealed }
+    HashedAndEncryptedSecret { hash: hash_code(vault, namespace, &code), ciphertext: sealed }
 }
 
 /// Returns the keyed hash by which a code is looked up.

@@ -2,7 +2,7 @@
 //! a purchase with the same call, whether the code was that of a voucher or of a gift.
 
 use domain::Reason;
-use domain::gift::{GiftReturns, State, UndoRedemption};
+use domain::gift::{State, UndoRedemption, UndoRedemptionBusiness};
 use domain::product::CodeForm;
 use domain::sale::ReturnVoucher;
 use node::error::{Error, not_found};
@@ -27,29 +27,30 @@ impl SaleHandler {
         // a shop whether a guessed numeric code exists. `shop_key` is set if the caller uses a shop's API key.
         let is_guessable = code.form == CodeForm::Digits && shop_key.is_some();
         let unknown_code = Err(not_found(leader.replica.number(), "voucher"));
-        let has_use_id = !request.is_empty();
+        let has_redemption_request_id = !request.is_empty();
         let command = UndoRedemption {
             code_hash: code_hash(self.node.commerce_vault()?, leader.namespace, &code.text),
             redemption_request_id: request,
             shop_key,
         };
-        let outcome = match leader.replica.commit_business_command::<GiftReturns>(leader.namespace, command).await {
-            Err(Error::UpgradeUnfinished { .. }) => return unknown_code,
-            Err(Error::Domain { refusal, .. }) if is_guessable || refusal.reason() == Reason::NotFound => {
-                return unknown_code;
-            }
-            result => result?,
-        };
+        let outcome =
+            match leader.replica.commit_business_command::<UndoRedemptionBusiness>(leader.namespace, command).await {
+                Err(Error::UpgradeUnfinished { .. }) => return unknown_code,
+                Err(Error::BusinessRefused { refusal, .. }) if is_guessable || refusal.reason() == Reason::NotFound => {
+                    return unknown_code;
+                }
+                result => result?,
+            };
         let receipt = Some(convert::commit_receipt(leader.replica.number(), &outcome));
         let gift = outcome.answer;
         // The gift has no such redemption yet. The command still succeeded, because a return that arrives before its
         // redemption must be stored, and a rejected command stores nothing.
         if gift.is_use_unknown {
-            return if is_guessable { unknown_code } else { Err(unknown_use_error(leader, has_use_id)) };
+            return if is_guessable { unknown_code } else { Err(unknown_use_error(leader, has_redemption_request_id)) };
         }
         let state = match gift.state() {
             State::Used => VoucherState::Used,
-            _ if gift.expires_at <= outcome.time => VoucherState::Expired,
+            _ if gift.expires_at <= outcome.decided_at_ms => VoucherState::Expired,
             State::Accepted => VoucherState::Issued,
             _ => VoucherState::Revoked,
         };

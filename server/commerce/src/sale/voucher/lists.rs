@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use domain::sale::{self, Order, Sale, VoucherState, VoucherUse};
 use domain::{keys, stored};
-use node::call::Call;
+use node::call::CallContext;
 use node::error::{Error, invalid_field_from_refusal, not_found};
 use node::validate::Violations;
 use proto::sale::v1;
@@ -26,15 +26,15 @@ impl LeaderHandler<v1::ListVoucherUsesRequest> for SaleHandler {
         // Uses are numbered from 1 and listed newest first. 0 starts at the newest.
         let before = if message.page_token.is_empty() { Some(0) } else { message.page_token.parse::<u32>().ok() };
         v.require(before.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
-        let before = v.finish(before.unwrap_or_default())?;
-        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        let before = v.into_result(before.unwrap_or_default())?;
+        let code_hash = self.parse_and_hash_voucher_code(leader.namespace, &message.code)?;
         let read = |rows: &dyn Read| {
             let stored = sale::voucher_by_code_hash(rows, leader.namespace, &code_hash)?;
             stored.map(|stored| sale::list_voucher_uses(rows, leader.namespace, &stored, before, size)).transpose()
         };
         let uses = leader
             .replica
-            .point_read_linearizable(read)
+            .small_read_linearizable(read)
             .await?
             .ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
         let oldest = uses.last().map(|(number, _)| *number).filter(|number| *number > 1);
@@ -63,7 +63,7 @@ impl AnyNodeHandler<v1::ListVouchersRequest> for SaleHandler {
         &self,
         namespace: &str,
         message: v1::ListVouchersRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::ListVouchersResponse, Error> {
         let vault = self.node.commerce_vault()?;
         domain::check_user_id("user_id", &message.user_id).map_err(invalid_field_from_refusal)?;
@@ -133,10 +133,10 @@ fn usable_in_order(
 ) -> Result<Option<OrderVouchers>, StoreError> {
     let rows = source.rows;
     let now = source.now;
-    let feature_level = source.replica.local_feature_level();
+    let feature_level = source.replica.local_replica_feature_level();
     let is_usable = |index: &usize| {
         let voucher = &order.vouchers[*index];
-        order.may_show_vouchers()
+        order.is_completed_cancelled_or_refunded()
             && order.voucher_holder(voucher) == user
             && order.voucher_state(voucher, now, feature_level) == VoucherState::Issued
     };

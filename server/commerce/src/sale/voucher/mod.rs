@@ -7,10 +7,10 @@ pub(crate) mod lists;
 pub(super) mod reissue;
 
 use bytes::Bytes;
-use domain::sale::{self, Answer, Kind, ReturnVoucher, UseVoucher};
+use domain::sale::{self, Answer, CommandKind, ReturnVoucher, UseVoucher};
 use domain::{Detail, Reason, Refusal};
 use node::error::{Error, not_found};
-use node::security::api_keys::{SHOP_CHARS_MAX, shop_of_call};
+use node::security::api_keys::{SHOP_CHARS_MAX, shop_from_key_or_request};
 use node::validate::Violations;
 use proto::sale::v1;
 use rpc::calls::{LeaderContext, LeaderHandler};
@@ -20,7 +20,7 @@ use super::{SaleHandler, convert};
 
 impl SaleHandler {
     /// Parses a code as a user typed it, and returns its keyed hash.
-    pub(crate) fn voucher_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
+    pub(crate) fn parse_and_hash_voucher_code(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
         let code = rpc::codes::parse_code_field(code)?;
         Ok(hash_code(self.node.commerce_vault()?, namespace, &code.text))
     }
@@ -44,7 +44,7 @@ impl SaleHandler {
             &order,
             index,
             leader.replica.current_time(),
-            leader.replica.local_feature_level(),
+            leader.replica.local_replica_feature_level(),
             leader.namespace,
             vault,
         )?;
@@ -62,7 +62,7 @@ impl SaleHandler {
     async fn change_voucher(
         &self,
         leader: LeaderContext<'_>,
-        kind: Kind,
+        kind: CommandKind,
         code_hash: &Bytes,
     ) -> Result<(v1::GetVoucherResponse, v1::Receipt, bool), Error> {
         let outcome = self.commit_sale_command(leader, kind).await?;
@@ -80,8 +80,9 @@ impl SaleHandler {
 fn unknown_use_error(leader: LeaderContext<'_>, is_remembered: bool) -> Error {
     let late_use_hint = if is_remembered { "; if it arrives later, it will be rejected" } else { "" };
     let details = [Detail::text("state", "ISSUED"), Detail::text("remembered", is_remembered)];
-    let refusal = Refusal::with_reason("WRONG_STATE", format!("the voucher has no such use{late_use_hint}"), details);
-    Error::Domain { partition: leader.replica.number(), refusal }
+    let refusal =
+        Refusal::from_public_reason("WRONG_STATE", format!("the voucher has no such use{late_use_hint}"), details);
+    Error::BusinessRefused { partition: leader.replica.number(), refusal }
 }
 
 impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
@@ -90,10 +91,10 @@ impl LeaderHandler<v1::GetVoucherRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::GetVoucherRequest,
     ) -> Result<v1::GetVoucherResponse, Error> {
-        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        let code_hash = self.parse_and_hash_voucher_code(leader.namespace, &message.code)?;
         let stored = leader
             .replica
-            .point_read_linearizable(|rows| sale::voucher_by_code_hash(rows, leader.namespace, &code_hash))
+            .small_read_linearizable(|rows| sale::voucher_by_code_hash(rows, leader.namespace, &code_hash))
             .await?;
         let stored = stored.ok_or_else(|| not_found(leader.replica.number(), "voucher"))?;
         let mut response = self.voucher_response(leader, stored.into_answer(), &code_hash)?;
@@ -118,7 +119,11 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
             "expected a request id when an amount is set, so that a retry does not spend it twice".into()
         });
         let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
-        let shop = v.check_name("shop", &shop_of_call(shop_key.as_ref(), &message.shop)?, 0..=SHOP_CHARS_MAX);
+        let shop = v.check_and_normalize_name(
+            "shop",
+            &shop_from_key_or_request(shop_key.as_ref(), &message.shop)?,
+            0..=SHOP_CHARS_MAX,
+        );
         // The caller may require that the voucher belongs to a certain sale, item or show. A show is a group of items
         // that are the price classes of one event.
         let v1::UseVoucherRequest { sale_id: sale, item_id: item, show, amount_won, .. } = message;
@@ -128,10 +133,10 @@ impl LeaderHandler<v1::UseVoucherRequest> for SaleHandler {
         v.require(!sale.is_empty() || (item.is_empty() && show.is_empty()), "sale_id", || {
             "expected a sale id when item_id or show is set: other sales may use the same names".into()
         });
-        v.finish(())?;
-        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        v.into_result(())?;
+        let code_hash = self.parse_and_hash_voucher_code(leader.namespace, &message.code)?;
         let key_id = leader.call.api_key_id().to_owned();
-        let command = Kind::UseVoucher(UseVoucher {
+        let command = CommandKind::UseVoucher(UseVoucher {
             code_hash: code_hash.clone(),
             request_id,
             shop,
@@ -161,18 +166,20 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
             "expected no value when use_id is set".into()
         });
         let use_request_id = v.parse_request_id("use_id", &message.use_id);
-        v.finish(())?;
-        let code_hash = self.voucher_hash(leader.namespace, &message.code)?;
+        v.into_result(())?;
+        let code_hash = self.parse_and_hash_voucher_code(leader.namespace, &message.code)?;
         let command = ReturnVoucher { code_hash: code_hash.clone(), use_request_id, shop_key, use_number };
-        let (response, receipt, replayed) =
-            match self.change_voucher(leader, Kind::ReturnVoucher(command.clone()), &code_hash).await {
-                // No voucher has this code, so try it as the code of a gift. That is pointless with a use number,
-                // because the uses of a gift have none.
-                Err(Error::Domain { refusal, .. }) if refusal.reason() == Reason::NotFound && use_number == 0 => {
-                    return self.undo_gift_redemption(leader, &message.code, command).await;
-                }
-                result => result?,
-            };
+        let (response, receipt, replayed) = match self
+            .change_voucher(leader, CommandKind::ReturnVoucher(command.clone()), &code_hash)
+            .await
+        {
+            // No voucher has this code, so try it as the code of a gift. That is pointless with a use number,
+            // because the uses of a gift have none.
+            Err(Error::BusinessRefused { refusal, .. }) if refusal.reason() == Reason::NotFound && use_number == 0 => {
+                return self.undo_gift_redemption(leader, &message.code, command).await;
+            }
+            result => result?,
+        };
         let v1::GetVoucherResponse { voucher, sale_id, item_id, item_name, .. } = response;
         Ok(v1::ReturnVoucherResponse { voucher, sale_id, item_id, item_name, receipt: Some(receipt), replayed })
     }

@@ -1,6 +1,6 @@
 //! Replaces the code of a voucher, or transfers the voucher to another user.
 
-use domain::sale::{self, Kind, ReissueVoucher};
+use domain::sale::{self, CommandKind, ReissueVoucher};
 use node::cluster::queries::Query;
 use node::error::{Error, invalid_field_from_refusal};
 use node::partition::Replica;
@@ -9,7 +9,7 @@ use proto::sale::v1;
 use rpc::auth::session_token::hash_slot_of_user_id;
 use rpc::calls::{LeaderContext, LeaderHandler};
 
-use crate::sale::{SaleHandler, find_order, order_with_codes};
+use crate::sale::{SaleHandler, find_order, order_to_proto_with_codes};
 
 impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
     async fn handle_on_leader(
@@ -28,20 +28,28 @@ impl LeaderHandler<v1::ReissueVoucherRequest> for SaleHandler {
         }
         let mut v = Violations::new();
         v.check_trigger_id("order_id", &order);
-        v.check_name("reason", &message.reason, 1..=200);
+        v.check_and_normalize_name("reason", &message.reason, 1..=200);
         v.require(!message.request_id.is_empty(), "request_id", || {
             "expected a request id, so that a retry does not replace the code again".into()
         });
         let request_id = v.parse_request_id("request_id", &message.request_id);
-        let command = v.finish(ReissueVoucher { sale, order, voucher, user, code: None, request_id })?;
+        let command = v.into_result(ReissueVoucher {
+            sale,
+            order,
+            voucher_number: voucher,
+            new_holder: user,
+            code: None,
+            request_id,
+        })?;
         self.check_new_holder_exists(leader, &command).await?;
-        let reissue = |mut codes: Vec<_>| Kind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
+        let reissue =
+            |mut codes: Vec<_>| CommandKind::ReissueVoucher(ReissueVoucher { code: codes.pop(), ..command.clone() });
         // Generates 1 new code, and builds the command again with another one if that code is taken.
         let order = self
             .commit_with_new_voucher_codes(leader, vault, (&command.sale, &command.order), 1, reissue)
             .await?
             .answer;
-        let order = order_with_codes(leader, order, vault)?;
+        let order = order_to_proto_with_codes(leader, order, vault)?;
         Ok(v1::ReissueVoucherResponse { order: Some(order) })
     }
 }
@@ -52,12 +60,12 @@ impl SaleHandler {
     /// `UserService`.
     async fn check_new_holder_exists(&self, leader: LeaderContext<'_>, command: &ReissueVoucher) -> Result<(), Error> {
         let buyer = find_order(leader, &command.sale, &command.order).await?.user;
-        if command.user.is_empty() || command.user == buyer {
+        if command.new_holder.is_empty() || command.new_holder == buyer {
             return Ok(());
         }
-        let is_known = match hash_slot_of_user_id(&command.user) {
+        let is_known = match hash_slot_of_user_id(&command.new_holder) {
             Some(slot) => {
-                let query = UserExistsQuery { namespace: leader.namespace.to_owned(), id: command.user.clone() };
+                let query = UserExistsQuery { namespace: leader.namespace.to_owned(), id: command.new_holder.clone() };
                 self.node.query_partition(self.node.partition_of_hash_slot(slot), &query, leader.call).await?
             }
             None => hash_slot_of_user_id(&buyer).is_none(),
@@ -81,6 +89,6 @@ impl Query for UserExistsQuery {
     type Response = bool;
 
     async fn run(&self, replica: &Replica) -> Result<bool, Error> {
-        Ok(replica.point_read_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
+        Ok(replica.small_read_local(|rows| domain::users::get(rows, &self.namespace, &self.id))?.is_some())
     }
 }

@@ -17,8 +17,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     if cx.form_error.is_some() {
         return Ok(list_page(cx, Vec::new()).into());
     }
-    let name = &input::text::normalize_line(cx.param("name"));
-    let topic = input::text::normalize_ascii(cx.param("topic"));
+    let name = &input::text::normalize_single_line(cx.param("name"));
+    let topic = input::text::fold_lookalikes_and_trim(cx.param("topic"));
     let request = ListCampaignsRequest {
         name: name.clone(),
         topic,
@@ -27,7 +27,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         ..Default::default()
     };
     let mut response = cx.call(request).await?;
-    let is_single_page = response.next_page_token.is_empty() && !cx.has_param("page");
+    let is_single_page = response.next_page_token.is_empty() && !cx.has_non_empty_param("page");
     if let [only] = &response.campaigns[..]
         && is_single_page
         && !name.is_empty()
@@ -44,11 +44,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         )
     };
     let next = cx.next_page_link(&response.next_page_token, &["name", "topic"]);
-    let change =
+    let cancel_or_shift =
         cancel_or_shift_link(cx, name, cx.param("topic")).filter(|_| !name.is_empty() && response.campaigns.is_empty());
     let blocks = undeliverable_warning(cx, &response.campaigns, &response.topics).into_iter();
     let note = Block::Text(format!("{order} {}", retention_note(cx)));
-    let blocks = blocks.chain([table(cx, &response.campaigns), Block::links([next, change]), note]);
+    let blocks = blocks.chain([table(cx, &response.campaigns), Block::links([next, cancel_or_shift]), note]);
     Ok(cx.auto_refreshing_page(list_page(cx, vec![Section::new("", blocks.collect()).refresh_id("campaigns")])))
 }
 
@@ -72,9 +72,9 @@ pub fn undeliverable_reason(cx: &Cx, topic: &str, topics: &[CampaignTopic]) -> O
 fn list_page(cx: &Cx, results: Vec<Section>) -> Page {
     let fields = [cx.field("name", cx.t("캠페인 이름", "Campaign name")), cx.field("topic", cx.t("토픽", "Topic"))];
     // The form reloads the screen `campaigns`, and has no hidden fields.
-    let form = cx.filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).side_by_side();
+    let form = cx.new_filter_form("campaigns", &[], cx.t("찾기", "Find")).fields(fields).side_by_side();
     let sections = [Section::new("", vec![Block::Form(form)]).refresh_id("filter")].into_iter().chain(results);
-    Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link(
+    Page::new(cx.t("캠페인", "Campaigns"), sections.collect()).actions([cx.link_if_permitted(
         cx.t("새 캠페인 가져오기", "Import a campaign"),
         "import",
         &[],
@@ -93,7 +93,7 @@ fn table(cx: &Cx, campaigns: &[Campaign]) -> Block {
         cx.t("취소", "Cancelled"),
         cx.t("등록 시각", "Created"),
     ];
-    let empty = match cx.has_param("name") || cx.has_param("topic") {
+    let empty = match cx.has_non_empty_param("name") || cx.has_non_empty_param("topic") {
         true => {
             cx.t("일치하는 캠페인이 없습니다. 이름은 정확히 입력하세요.", "No campaign matches. Enter the whole name.")
         }
@@ -113,7 +113,8 @@ fn campaign_row(cx: &Cx, campaign: &Campaign) -> [Cell; 9] {
         link.map_or_else(|| cx.count_cell(count, tone), |link| Cell::NumberLink(Link { tone, ..link }))
     };
     let (percent, done, total) = sent_progress(campaign);
-    let page = cx.link(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normalized(name));
+    let page =
+        cx.link_if_permitted(name, "campaigns", &[("name", name), ("topic", topic)]).filter(|_| is_normalized(name));
     [
         page.map_or_else(|| Cell::Id(name.clone()), Cell::Link),
         cx.topic_cell(topic),
@@ -148,17 +149,17 @@ fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page
         Figure::new(cx.t("대기", "Waiting"), format_with_commas(campaign.waiting)).link(waiting_link(cx, campaign)),
         Figure::new(cx.t("취소", "Cancelled"), format_with_commas(campaign.cancelled)),
     ]);
-    let facts = Block::facts([
+    let facts = Block::non_empty_facts([
         (cx.t("상태", "State"), state_badge(cx, campaign)),
         (cx.t("토픽", "Topic"), cx.topic_cell(topic)),
         (cx.t("등록 시각", "Created"), Cell::NoWrap(cx.format_long_time(campaign.created))),
     ]);
-    let change = cancel_or_shift_link(cx, name, topic).filter(|_| campaign.waiting > 0);
+    let cancel_or_shift = cancel_or_shift_link(cx, name, topic).filter(|_| campaign.waiting > 0);
     let blocks = undeliverable_warning(cx, std::slice::from_ref(campaign), topics).into_iter();
     let blocks = blocks.chain((total > 0).then_some(Block::Progress { text, done, total }));
-    let blocks = blocks.chain([figures, facts, Block::links([change])]).collect();
+    let blocks = blocks.chain([figures, facts, Block::links([cancel_or_shift])]).collect();
     let section = Section::new(cx.t("진행 상황", "Progress"), blocks).note(retention_note(cx)).refresh_id("campaign");
-    Page::new(tr!(cx, "캠페인 {name}", "Campaign {name}"), vec![section]).actions([cx.link(
+    Page::new(tr!(cx, "캠페인 {name}", "Campaign {name}"), vec![section]).actions([cx.link_if_permitted(
         cx.t("모든 캠페인", "All campaigns"),
         "campaigns",
         &[],
@@ -170,7 +171,7 @@ fn undeliverable_warning(cx: &Cx, campaigns: &[Campaign], topics: &[CampaignTopi
     let waiting: BTreeSet<&str> =
         campaigns.iter().filter(|campaign| campaign.waiting > 0).map(|campaign| campaign.topic.as_str()).collect();
     let line = |topic| {
-        let link = cx.link(cx.t("토픽 보기", "Show topic"), "topic", &[("topic", topic)]);
+        let link = cx.link_if_permitted(cx.t("토픽 보기", "Show topic"), "topic", &[("topic", topic)]);
         Some(NoticeLine::new(undeliverable_reason(cx, topic, topics)?, link))
     };
     let lines: Vec<NoticeLine> = waiting.into_iter().filter_map(line).collect();
@@ -215,17 +216,21 @@ fn failed_link(cx: &Cx, campaign: &Campaign) -> Option<Link> {
 /// Returns `count` as a link to the campaign's triggers. An empty `state` sets no filter on the state.
 fn trigger_list_link(cx: &Cx, campaign: &Campaign, count: u64, state: &str) -> Option<Link> {
     let label = format!("campaign={}", campaign.name);
-    cx.link(format_with_commas(count), "triggers", &[("topic", &campaign.topic), ("label", &label), ("state", state)])
-        .filter(|_| is_normalized(&campaign.name))
+    cx.link_if_permitted(
+        format_with_commas(count),
+        "triggers",
+        &[("topic", &campaign.topic), ("label", &label), ("state", state)],
+    )
+    .filter(|_| is_normalized(&campaign.name))
 }
 
 /// Returns the link to the bulk change that cancels the campaign's triggers, or moves their due times by a duration.
 fn cancel_or_shift_link(cx: &Cx, name: &str, topic: &str) -> Option<Link> {
     let params = [("topic", topic), ("label", &format!("campaign={name}"))];
-    cx.link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)
+    cx.link_if_permitted(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", &params)
 }
 
 /// Returns whether the console's filters keep this name as it is. Otherwise a link would lead to another campaign.
 fn is_normalized(name: &str) -> bool {
-    input::text::normalize_line(name) == name
+    input::text::normalize_single_line(name) == name
 }

@@ -20,16 +20,21 @@ fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
         "전화번호, 이메일, 선물 코드나 링크, 이용권 코드, 영수증의 주문번호, 선물·주문·사용자 ID",
         "A phone number, e-mail address, code, gift link, order number from a receipt, or the id of a gift, order or user",
     );
-    let field = cx.field("search", cx.t("고객 찾기", "Find a customer")).required().hint(hint).example("010-1234-5678");
+    let field = cx
+        .field("search", cx.t("고객 찾기", "Find a customer"))
+        .required()
+        .hint(hint)
+        .with_placeholder("010-1234-5678");
     let field = Field { value: search_text.to_owned(), ..field };
     // `is_in_place` shows the results without leaving the page.
-    let form = Form { is_in_place: true, ..cx.post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
+    let form =
+        Form { is_in_place: true, ..cx.new_post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
     let search = Section { is_narrow: true, ..Section::new("", vec![form.into()]) };
     Page::new(cx.t("고객", "Customers"), [search].into_iter().chain(results).collect()).into()
 }
 
 pub async fn search(cx: &Cx) -> ScreenResult {
-    let text = input::text::normalize_ascii(&cx.required_text("search")?);
+    let text = input::text::fold_lookalikes_and_trim(&cx.required_text("search")?);
     // The audit entry's subject is empty, because the search text may be personal data.
     let mut results =
         cx.with_audit_entry("SearchCustomers", "", find_gifts_and_orders(cx, &text, cx.param("page"))).await?;
@@ -46,11 +51,11 @@ pub async fn search(cx: &Cx) -> ScreenResult {
     let mut sections = Vec::new();
     let caveats = search_caveats(cx, &results);
     if !caveats.is_empty() {
-        sections.push(Section::new("", caveats).without_frame());
+        sections.push(Section::new("", caveats).without_border());
     }
     sections.push(Section::new(cx.t("선물", "Gifts"), vec![gift_table(cx, &results.gifts)]));
     // Only the search for gifts has further pages.
-    if !cx.has_param("page") {
+    if !cx.has_non_empty_param("page") {
         sections.push(Section::new(cx.t("주문", "Orders"), vec![order_table(cx, &results.orders, no_orders)]));
     }
     // The section that is marked as the form's result gets the focus.
@@ -88,7 +93,7 @@ fn search_caveats(cx: &Cx, results: &SearchResults) -> Vec<Block> {
     }
     if !results.next_page_token.is_empty() {
         let hidden = [("search", cx.param("search")), ("page", &results.next_page_token)];
-        blocks.push(cx.post_form("customers", &hidden, cx.t("이어서 검색", "Search further")).into());
+        blocks.push(cx.new_post_form("customers", &hidden, cx.t("이어서 검색", "Search further")).into());
     }
     blocks
 }
@@ -115,7 +120,7 @@ fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 6] {
     let sender = Cell::NoWrap(masked_party(&gift.sender));
     let recipient = Cell::NoWrap(masked_party(&gift.recipient));
     [
-        cx.id_cell(&gift.id, "gift", &[("id", &gift.id)]),
+        cx.linked_id_cell(&gift.id, "gift", &[("id", &gift.id)]),
         cx.state_badge(gift.state()),
         product,
         sender,
@@ -138,8 +143,11 @@ fn order_table(cx: &Cx, orders: &[Order], empty_text: &'static str) -> Block {
 
 fn order_row(cx: &Cx, order: &Order) -> [Cell; 6] {
     // `SALE=ORDER` identifies an order across all sales.
-    let id =
-        cx.id_cell(&format!("{}={}", order.sale_id, order.id), "order", &[("sale", &order.sale_id), ("id", &order.id)]);
+    let id = cx.linked_id_cell(
+        &format!("{}={}", order.sale_id, order.id),
+        "order",
+        &[("sale", &order.sale_id), ("id", &order.id)],
+    );
     [
         id,
         cx.state_badge(order.state()),

@@ -2,7 +2,7 @@
 //! change it.
 
 use node::error::Error;
-use node::security::api_keys::Right;
+use node::security::api_keys::DeniableRight;
 use proto::gift::v1::{
     CancelGiftRequest, GetGiftRequest, Gift, GiftState, Party, RefundGiftRequest, ResendGiftRequest,
 };
@@ -45,7 +45,7 @@ fn format_price(cx: &Cx, gift: &Gift) -> String {
 fn details_block(cx: &Cx, gift: &Gift, is_revealed: bool) -> Block {
     let describe_party = if is_revealed { revealed_party } else { masked_party };
     let product = gift.product.clone().unwrap_or_default();
-    Block::facts([
+    Block::non_empty_facts([
         (cx.t("상태", "State"), cx.state_badge(gift.state())),
         (cx.t("문제", "Problem"), Cell::Text(cx.translate_event(&gift.trouble))),
         (cx.t("상품", "Product"), Cell::Text(join_details([product.brand, product.name, format_price(cx, gift)]))),
@@ -69,7 +69,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
         }
         GiftState::Sent | GiftState::Accepted => {
             let mut actions = vec![("resend", tr!(cx, "링크 다시 보내기", "Resend link"))];
-            if cx.has_right(Right::RefundsBeyondTerms) {
+            if cx.has_right(DeniableRight::RefundsBeyondTerms) {
                 actions.push(("refund", tr!(cx, "{price} 환불", "Refund {price}")));
             }
             actions
@@ -79,7 +79,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     // `trouble` describes the gift's current problem, such as a message that could not be sent.
     let has_undelivered_transfer = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
     if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || has_undelivered_transfer)
-        && cx.has_right(Right::FullData)
+        && cx.has_right(DeniableRight::FullData)
     {
         actions.push(("correct", tr!(cx, "번호 바로잡기", "Correct number")));
     }
@@ -93,7 +93,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 
 pub async fn reveal_personal_data(cx: &Cx) -> ScreenResult {
     let read = async {
-        cx.caller()?.check_right(Right::FullData, "reveal personal data")?;
+        cx.caller()?.check_right(DeniableRight::FullData, "reveal personal data")?;
         cx.call_unaudited(get_request(cx)).await
     };
     let gift = cx.with_audit_entry("RevealGift", &format!("gift_id={}", cx.param("id")), read).await?.gift;
@@ -112,8 +112,9 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     if let (Some(payment), Some(Block::Facts(facts))) = (&payment, blocks.first_mut()) {
         facts.insert(1, (cx.t("결제", "Payment").to_owned(), cx.state_badge(payment)));
     }
-    if !is_revealed && cx.has_right(Right::FullData) {
-        let form = cx.post_form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
+    if !is_revealed && cx.has_right(DeniableRight::FullData) {
+        let form =
+            cx.new_post_form("gift", &[("id", id)], cx.t("개인정보 보기 (기록됨)", "Show personal data (audited)"));
         // Posting this form calls `reveal_personal_data`. With `is_in_place`, its result appears without leaving the
         // page.
         blocks.push(Form { tone: Tone::Plain, is_in_place: true, ..form }.into());
@@ -124,12 +125,13 @@ async fn page(cx: &Cx, gift: Gift, is_revealed: bool) -> Result<Page, Error> {
     // `is_result` gives the section the focus.
     let details = Section { is_result: is_revealed, ..Section::new(cx.t("상세", "Details"), blocks) };
     let link = |(action, button): (&str, String)| {
-        let link = cx.link(button, "gift-change", &[("id", id), ("action", action)]);
-        if action == "resend" { link } else { link.map(Link::dangerous) }
+        let link = cx.link_if_permitted(button, "gift-change", &[("id", id), ("action", action)]);
+        if action == "resend" { link } else { link.map(Link::with_bad_tone) }
     };
     // The screen `settle` resolves a problem that needs manual review.
-    let settle =
-        cx.link(cx.t("처리", "Settle"), "settle", &[("id", id)]).filter(|_| !gift.trouble.is_empty() && !gift.ended);
+    let settle = cx
+        .link_if_permitted(cx.t("처리", "Settle"), "settle", &[("id", id)])
+        .filter(|_| !gift.trouble.is_empty() && !gift.ended);
     let page =
         Page::new(tr!(cx, "선물 {id}", "Gift {id}"), vec![details, timeline::section(cx, events, payment.as_ref())]);
     Ok(page.actions(allowed_actions(cx, &gift).into_iter().map(link).chain([settle])))
@@ -143,7 +145,7 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
         // The gift has changed since the link was shown.
         return Ok(page(cx, gift, false).await?.into());
     };
-    let form = cx.post_form(
+    let form = cx.new_post_form(
         "gift-change",
         &[("id", &gift.id), ("action", action), ("version", &gift.version.to_string())],
         &button,

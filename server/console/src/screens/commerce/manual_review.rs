@@ -38,7 +38,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let payment = payment.unwrap_or_default();
     let gift = gift.unwrap_or_default();
     let amount_unless_zero = |won| Cell::Text(if won == 0 { String::new() } else { cx.format_won(won) });
-    let facts = Block::facts([
+    let facts = Block::non_empty_facts([
         (cx.t("원인", "Problem"), Cell::Text(cx.translate_event(&gift.trouble))),
         (cx.t("결제", "Payment"), if payment.id.is_empty() { Cell::text("") } else { cx.state_badge(&payment) }),
         (cx.t("결제 금액", "Amount paid"), Cell::Text(cx.format_won(payment.amount_won))),
@@ -54,7 +54,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let amount = cx.format_won(payment.captured_won);
     let refund = refund_fingerprint(&payment);
     let form = |finding: &str, button: &str| {
-        cx.post_form("settle", &[("id", id), ("finding", finding), ("version", &version), ("refund", &refund)], button)
+        cx.new_post_form(
+            "settle",
+            &[("id", id), ("finding", finding), ("version", &version), ("refund", &refund)],
+            button,
+        )
     };
     let mut add_choice =
         |title: &str, form: Form| sections.push(Section { is_narrow: true, ..Section::new(title, vec![form.into()]) });
@@ -85,12 +89,12 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         );
     }
     if matches!(gift.state(), GiftState::Sent | GiftState::Accepted) && !gift.trouble.is_empty() {
-        let messages = cx
+        let notifications = cx
             .call_unaudited(ListNotificationsRequest { gift_id: id.into(), ..Default::default() })
             .await?
             .notifications;
-        if let Some(failed_message) = messages.iter().rfind(|message| message.state() == NotificationState::Dead) {
-            let finding = cx.post_form(
+        if let Some(failed_message) = notifications.iter().rfind(|message| message.state() == NotificationState::Dead) {
+            let finding = cx.new_post_form(
                 "settle",
                 &[("id", id), ("finding", "retry-message"), ("message", &failed_message.id)],
                 cx.t("메시지 재시도", "Retry the message"),
@@ -108,7 +112,10 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         );
         sections.push(Section::new(
             "",
-            vec![Block::Text(text.into()), Block::links([cx.link(cx.t("검토", "Attention"), "attention", &[])])],
+            vec![
+                Block::Text(text.into()),
+                Block::links([cx.link_if_permitted(cx.t("검토", "Attention"), "attention", &[])]),
+            ],
         ));
     }
     Ok(Page::new(tr!(cx, "{id} 처리", "Settle {id}"), sections).into())
@@ -121,7 +128,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         finding @ ("sent" | "not-sent") => record_send_outcome(cx, id, finding == "sent", operator).await?,
         finding @ ("captured" | "not-captured") => {
             let was_captured = finding == "captured";
-            let payment_key = input::text::normalize_ascii(cx.param("payment_key"));
+            let payment_key = input::text::fold_lookalikes_and_trim(cx.param("payment_key"));
             if was_captured && payment_key != get_payment(cx).await?.payment_key {
                 let text = cx.t("이 결제의 결제 키가 아닙니다.", "This is not the key of this payment.");
                 return Err(Error::invalid("payment_key", text));

@@ -1,7 +1,7 @@
 //! The page of one order: its vouchers without their codes, its timeline, and the forms that cancel and reissue them.
 
 use node::error::Error;
-use node::security::api_keys::Right;
+use node::security::api_keys::DeniableRight;
 use proto::payment::v1::{GetPaymentRequest, RefundObstacle};
 use proto::sale::v1::{
     CancelOrderRequest, GetOrderRequest, Order, OrderState, QuoteCancelRequest, ReissueVoucherRequest, Voucher,
@@ -38,10 +38,10 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
         _ => none_if_not_found(cx.call_unaudited(GetPaymentRequest { id: id.clone(), ..Default::default() }).await)?
             .and_then(|response| response.payment),
     };
-    let facts = Block::facts([
+    let facts = Block::non_empty_facts([
         (cx.t("상태", "State"), cx.state_badge(order.state())),
         (cx.t("결제", "Payment"), payment.as_ref().map_or(Cell::text(""), |payment| cx.state_badge(payment))),
-        (cx.t("판매", "Sale"), cx.id_cell(&order.sale_id, "sale", &[("id", &order.sale_id)])),
+        (cx.t("판매", "Sale"), cx.linked_id_cell(&order.sale_id, "sale", &[("id", &order.sale_id)])),
         (cx.t("상품", "Item"), Cell::Text(format!("{} × {}", order.item_id, order.units))),
         (cx.t("사용자 ID", "User id"), Cell::Id(order.user_id.clone())),
         (cx.t("주문 시각", "Placed"), Cell::Text(cx.format_long_time(order.placed))),
@@ -68,14 +68,18 @@ async fn page(cx: &Cx) -> Result<Page, Error> {
     ];
     let can_be_cancelled = matches!(order.state(), OrderState::Pending | OrderState::Completed);
     let cancel = cx
-        .link(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.params_named(ORDER_PARAMS))
-        .map(Link::dangerous)
+        .link_if_permitted(cx.t("주문 취소", "Cancel order"), "order-cancel", &cx.params_named(ORDER_PARAMS))
+        .map(Link::with_bad_tone)
         .filter(|_| can_be_cancelled);
     let reissue = cx
-        .link(cx.t("재발급 또는 양도", "Reissue or pass on"), "order-reissue", &cx.params_named(ORDER_PARAMS))
+        .link_if_permitted(
+            cx.t("재발급 또는 양도", "Reissue or pass on"),
+            "order-reissue",
+            &cx.params_named(ORDER_PARAMS),
+        )
         .filter(|_| order.vouchers.iter().any(can_be_reissued));
     // `attention` means that the order needs manual review, which an operator resolves on the screen "settle".
-    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| order.attention);
+    let settle = cx.link_if_permitted(cx.t("처리", "Settle"), "settle", &[("id", &id)]).filter(|_| order.attention);
     Ok(Page::new(tr!(cx, "주문 {id}", "Order {id}"), sections).actions([reissue, cancel, settle]))
 }
 
@@ -138,14 +142,14 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
         // The order has changed since the link was shown.
         return Ok(page(cx).await?.into());
     }
-    let voucher = cx.field("voucher", cx.t("이용권", "Voucher")).input(Input::Select(choices));
+    let voucher = cx.field("voucher", cx.t("이용권", "Voucher")).with_input_type(Input::Select(choices));
     let user = cx
         .field("user_id", cx.t("새 소유자의 사용자 ID", "User id of the new holder"))
         .hint(cx.t("비워 두면 코드만 바뀝니다.", "Leave it empty to replace only the code."));
     // Only staff who may read unmasked personal data get the field for a new holder.
-    let fields = [Some(voucher), cx.has_right(Right::FullData).then_some(user), Some(cx.reason_field())];
+    let fields = [Some(voucher), cx.has_right(DeniableRight::FullData).then_some(user), Some(cx.reason_field())];
     let shown_holders = holders_fingerprint(&order);
-    let form = cx.post_form(
+    let form = cx.new_post_form(
         "order-reissue",
         &[cx.params_named(ORDER_PARAMS), vec![("was", &shown_holders)]].concat(),
         cx.t("재발급", "Reissue"),
@@ -165,7 +169,7 @@ pub async fn reissue_form(cx: &Cx) -> ScreenResult {
 
 pub async fn reissue(cx: &Cx) -> ScreenResult {
     let voucher: u32 = cx.required_number("voucher")?;
-    let user_id = input::text::normalize_ascii(cx.param("user_id"));
+    let user_id = input::text::fold_lookalikes_and_trim(cx.param("user_id"));
     if user_id.len() > 64 || !user_id.bytes().all(|byte| byte.is_ascii_graphic()) {
         let expected = cx
             .t("영문, 숫자, 기호로 공백 없이 64자까지 입력하세요.", "Enter up to 64 ASCII characters without spaces.");
@@ -213,12 +217,12 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         "yes",
         cx.t("약관과 관계없이 전액 환불 (사용한 것 포함)", "Ignore the terms, and refund in full, even if used"),
     );
-    let choice = cx.filter_form(
+    let choice = cx.new_filter_form(
         "order-cancel",
         &[cx.params_named(ORDER_PARAMS), vec![("quote", "yes")]].concat(),
         cx.t("환불액 확인", "Preview refund"),
     );
-    let in_full = cx.has_right(Right::RefundsBeyondTerms).then_some(in_full);
+    let in_full = cx.has_right(DeniableRight::RefundsBeyondTerms).then_some(in_full);
     let choice = choice.fields((1..).zip(&order.vouchers).filter_map(unit).chain(in_full));
     let note =
         cx.t("아무것도 선택하지 않으면 주문 전체를 취소합니다.", "Without a choice, the whole order is cancelled.");
@@ -226,7 +230,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         is_narrow: true,
         ..Section::new(cx.t("취소할 항목", "Units to cancel"), vec![choice.into()]).note(note)
     }];
-    if cx.has_param("quote") {
+    if cx.has_non_empty_param("quote") {
         sections.push(Section {
             is_narrow: true,
             // As the result of the form, this section gets the focus.
@@ -235,7 +239,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         });
     }
     let id = &order.id;
-    let back = cx.link(cx.t("돌아가기", "Back"), "order", &cx.params_named(ORDER_PARAMS));
+    let back = cx.link_if_permitted(cx.t("돌아가기", "Back"), "order", &cx.params_named(ORDER_PARAMS));
     Ok(Page::new(tr!(cx, "주문 {id} 취소", "Cancel order {id}"), sections).actions([back]).into())
 }
 
@@ -247,7 +251,7 @@ async fn refund_preview_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Err
             sale_id,
             order_id,
             vouchers: chosen_voucher_numbers(cx),
-            in_full: cx.has_param("in_full"),
+            in_full: cx.has_non_empty_param("in_full"),
             ..Default::default()
         })
         .await?;
@@ -255,7 +259,7 @@ async fn refund_preview_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Err
         return Ok(vec![Block::Text(cx.t("이미 취소되었습니다.", "This is already cancelled.").into())]);
     }
     let count = quote.vouchers.len() as u64;
-    let units = cx.format_count(count, "개", "unit");
+    let units = cx.format_count_with_unit(count, "개", "unit");
     let refund = cx.format_won(quote.refund_won);
     let expected = quote.refund_won.to_string();
     let button = match quote.refund_won {
@@ -265,11 +269,11 @@ async fn refund_preview_blocks(cx: &Cx, order: &Order) -> Result<Vec<Block>, Err
     let hidden = [cx.params_named(&["sale", "id", "unit", "in_full", "quote"]), vec![("refund", &expected)]].concat();
     let amount = |won| Cell::Number(Tone::Plain, cx.format_won(won));
     let mut blocks = vec![
-        Block::facts([
+        Block::non_empty_facts([
             (cx.t("환불액", "Refund"), amount(quote.refund_won)),
             (cx.t("수수료", "Fee"), amount(quote.fee_won)),
         ]),
-        cx.post_form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
+        cx.new_post_form("order-cancel", &hidden, button).fields([cx.reason_field()]).dangerous().into(),
     ];
     if let Some(notice) = refund_warning(cx, quote.refund_obstacle()) {
         blocks.insert(1, notice.into());
@@ -300,7 +304,7 @@ pub async fn cancel(cx: &Cx) -> ScreenResult {
         sale_id: cx.required_text("sale")?,
         order_id: cx.required_text("id")?,
         vouchers: chosen_voucher_numbers(cx),
-        in_full: cx.has_param("in_full"),
+        in_full: cx.has_non_empty_param("in_full"),
         expected_refund_won: Some(refund),
         reason: cx.required_reason()?,
         ..Default::default()

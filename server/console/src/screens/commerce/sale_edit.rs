@@ -27,7 +27,7 @@ const ATTEMPTS_MAX: u32 = 3;
 /// Returns the index of the item that the parameter `item` names, if it is given.
 fn item_index(cx: &Cx, sale: &Sale) -> Result<Option<usize>, Error> {
     let find = || sale.items.iter().position(|item| item.id == cx.param("item")).ok_or_else(|| no_such_error("item"));
-    cx.has_param("item").then(find).transpose()
+    cx.has_non_empty_param("item").then(find).transpose()
 }
 
 /// Returns the fingerprint that came with a field, if the person has edited it.
@@ -52,7 +52,7 @@ fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String
         ));
     }
     let current = setting.display_value(cx, sale);
-    (fingerprint(&setting.input_value(cx, sale)) != shown_fingerprint).then(|| {
+    (fingerprint(&setting.stored_value_as_input(cx, sale)) != shown_fingerprint).then(|| {
         tr!(
             cx,
             "그 사이에 값이 바뀌었습니다(현재 값: {current}). 입력한 값으로 바꾸려면 다시 보내세요.",
@@ -66,11 +66,11 @@ fn conflict_message(cx: &Cx, sale: &Sale, setting: SaleSetting) -> Option<String
 pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
     let item_id = item.map_or("", |index| &sale.items[index].id);
     let hidden = [("id", &*sale.id), ("item", item_id), (SHOWN_STATE_PARAM, sale.state().as_str_name())];
-    let mut form = cx.post_form("sale-edit", &hidden, cx.t("다음", "Continue"));
+    let mut form = cx.new_post_form("sale-edit", &hidden, cx.t("다음", "Continue"));
     let mut collapsed_fields = Vec::new();
     for setting in SaleSetting::all_in_form(sale, item) {
         let field = setting.field(cx, sale);
-        let current = setting.input_value(cx, sale);
+        let current = setting.stored_value_as_input(cx, sale);
         let (shown_fingerprint, field) =
             match (fingerprint_if_edited(cx, sale, setting), conflict_message(cx, sale, setting)) {
                 (None, _) => (fingerprint(&current), Field { value: current, ..field }),
@@ -96,7 +96,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let item = item_index(cx, &sale)?;
     let id = &sale.id;
-    let mut blocks = vec![Block::facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))])];
+    let mut blocks = vec![Block::non_empty_facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))])];
     if item.is_some_and(|index| !sale.items[index].show.is_empty()) {
         let text = cx.t("같은 공연의 모든 가격 등급에 적용됩니다.", "This applies to all price classes of the show.");
         blocks.push(Block::Text(text.into()));
@@ -127,7 +127,7 @@ async fn confirm_or_apply_edits(cx: &Cx) -> ScreenResult {
         return Ok(cx.redirect_with_notice(notice, "sale", &[("id", id)]));
     }
     check_changes(cx, &after, &changed)?;
-    if !cx.has_param("confirmed") {
+    if !cx.has_non_empty_param("confirmed") {
         let title = cx.t("변경 내용 확인", "Check the changes");
         let button = tr!(cx, "{id} 변경", "Change {id}");
         return Ok(cx.confirmation_page(title, change_list(cx, &before, &after, &changed), button));
@@ -145,10 +145,10 @@ fn merge_edits(cx: &Cx, before: &Sale) -> Result<(Sale, Vec<SaleSetting>), Error
         let Some(shown_fingerprint) = fingerprint_if_edited(cx, before, setting) else { continue };
         let mut next = after.clone();
         setting.apply_input_to(cx, &mut next)?;
-        let value = setting.input_value(cx, &next);
+        let value = setting.stored_value_as_input(cx, &next);
         // The old value was only spelled differently, or the sale has the new one already, as when a form is sent
         // twice.
-        if fingerprint(&value) == shown_fingerprint || value == setting.input_value(cx, before) {
+        if fingerprint(&value) == shown_fingerprint || value == setting.stored_value_as_input(cx, before) {
             continue;
         }
         if let Some(message) = conflict_message(cx, before, setting) {
@@ -196,5 +196,5 @@ fn change_list(cx: &Cx, before: &Sale, after: &Sale, changed: &[SaleSetting]) ->
             let text = format!("{} → {}", cx.state_name(before.state()), cx.state_name(state));
             (cx.t("상태", "State").to_owned(), Cell::Text(text))
         });
-    Block::facts(changed.iter().map(row).chain(effect))
+    Block::non_empty_facts(changed.iter().map(row).chain(effect))
 }

@@ -56,7 +56,7 @@ pub fn check_closes_before_voucher_expiry(cx: &Cx, sale: &Sale, closes_at: Optio
 pub fn coupon_campaign_form(cx: &Cx) -> Reply {
     let blank = Sale::default();
     let fields = [
-        cx.field("id", "ID").required().example("spring-coupon").hint(cx.t(
+        cx.field("id", "ID").required().with_placeholder("spring-coupon").hint(cx.t(
             "영문, 숫자, -, _로 24자까지. 앱에서 이 ID로 주문합니다.",
             "Up to 24 letters, digits, - and _. Your app orders with this id.",
         )),
@@ -68,7 +68,7 @@ pub fn coupon_campaign_form(cx: &Cx) -> Reply {
         SaleSetting::ClosesAt.field(cx, &blank),
         SaleSetting::CloseWhenSoldOut.field(cx, &blank),
     ];
-    let form = cx.post_form("campaign", &[], cx.t("다음", "Continue")).fields(fields);
+    let form = cx.new_post_form("campaign", &[], cx.t("다음", "Continue")).fields(fields);
     cx.form_page(cx.t("새 쿠폰 캠페인", "New coupon campaign"), Vec::new(), form, cx.url("sales", &[]))
 }
 
@@ -86,9 +86,9 @@ pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
         Item { id: COUPON_ITEM_ID.into(), name: title.clone(), stock, user_limit, valid_days, ..Default::default() };
     let mut sale = Sale { id: id.clone(), title, opens_at, closes_at, items: vec![item], ..Default::default() };
     SaleSetting::CloseWhenSoldOut.apply_input_to(cx, &mut sale)?;
-    let coupons = format!("{}{}", cx.t("쿠폰 ", ""), cx.format_count(u64::from(stock), "장", "coupon"));
+    let coupons = format!("{}{}", cx.t("쿠폰 ", ""), cx.format_count_with_unit(u64::from(stock), "장", "coupon"));
     // The confirmation page sends this form again, with the parameter `confirmed`.
-    if !cx.has_param("confirmed") {
+    if !cx.has_non_empty_param("confirmed") {
         let is_valid_id =
             id.len() <= 24 && id.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
         if !is_valid_id {
@@ -101,11 +101,11 @@ pub async fn create_coupon_campaign(cx: &Cx) -> ScreenResult {
             return Err(cx.invalid_field("id", "이미 이 ID의 판매가 있습니다.", "A sale with this id exists already."));
         }
         let closing = SaleSetting::CloseWhenSoldOut.label(cx, &sale);
-        let facts = Block::facts([
+        let facts = Block::non_empty_facts([
             ("ID", Cell::Id(id)),
             (cx.t("쿠폰 이름", "Coupon name"), Cell::text(&sale.title)),
             (cx.t("1인당 수량", "Limit per user"), Cell::number(user_limit)),
-            (cx.t("유효 기간", "Valid for"), Cell::Text(cx.format_count(u64::from(valid_days), "일", "day"))),
+            (cx.t("유효 기간", "Valid for"), Cell::Text(cx.format_count_with_unit(u64::from(valid_days), "일", "day"))),
             (cx.t("시작", "Opens"), Cell::Text(cx.format_long_time(opens_at))),
             (cx.t("종료", "Closes"), Cell::Text(cx.format_long_time(closes_at))),
             (closing.as_str(), Cell::Text(SaleSetting::CloseWhenSoldOut.display_value(cx, &sale))),
@@ -136,7 +136,7 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
     let shown_state = state_fingerprint(&sale);
     let closes = cx.format_long_time(sale.closes_at);
     let hidden = [cx.params_named(&["id", "to"]), vec![("was", &shown_state)]].concat();
-    let state = Block::facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))]);
+    let state = Block::non_empty_facts([(cx.t("상태", "State"), cx.state_badge(sale.state()))]);
     let back = cx.url("sale", &[("id", id)]);
     if cx.param("to") != "open" {
         let title = tr!(cx, "{id} 지금 종료", "Close {id} now");
@@ -149,7 +149,7 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
         return Ok(cx.form_page(
             &title,
             vec![state, Block::Text(text.into()), Block::Text(period)],
-            cx.post_form("sale-state", &hidden, &title).dangerous(),
+            cx.new_post_form("sale-state", &hidden, &title).dangerous(),
             back,
         ));
     }
@@ -163,12 +163,12 @@ pub async fn open_or_close_form(cx: &Cx) -> ScreenResult {
         return Ok(cx.form_page(
             &title,
             vec![state, Block::Text(text)],
-            cx.post_form("sale-state", &hidden, &title),
+            cx.new_post_form("sale-state", &hidden, &title),
             back,
         ));
     }
     let form = cx
-        .post_form("sale-state", &hidden, cx.t("다음", "Continue"))
+        .new_post_form("sale-state", &hidden, cx.t("다음", "Continue"))
         .fields([cx.time_field("closes_at", cx.t("새 종료 시각", "New closing time"), None).required()]);
     Ok(cx.form_page(title, vec![state], form, back))
 }
@@ -194,8 +194,8 @@ pub async fn open_or_close(cx: &Cx) -> ScreenResult {
     }
     check_closes_in_future(cx, closes_at.or(sale.closes_at))?;
     check_closes_before_voucher_expiry(cx, &sale, closes_at)?;
-    if closes_at.is_some() && !cx.has_param("confirmed") {
-        let facts = Block::facts([(cx.t("종료", "Closes"), Cell::Text(cx.format_long_time(closes_at)))]);
+    if closes_at.is_some() && !cx.has_non_empty_param("confirmed") {
+        let facts = Block::non_empty_facts([(cx.t("종료", "Closes"), Cell::Text(cx.format_long_time(closes_at)))]);
         let title = cx.t("종료 시각 확인", "Check the closing time");
         return Ok(cx.confirmation_page(title, facts, tr!(cx, "{id} 지금 시작", "Open {id} now")));
     }

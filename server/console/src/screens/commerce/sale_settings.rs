@@ -84,7 +84,7 @@ impl SaleSetting {
     }
 
     /// Returns the value as the field holds it. It is the same in both languages.
-    pub fn input_value(self, cx: &Cx, sale: &Sale) -> String {
+    pub fn stored_value_as_input(self, cx: &Cx, sale: &Sale) -> String {
         let flag = |is_set: bool| String::from(if is_set { "yes" } else { "no" });
         match self {
             SaleSetting::Stock(index) => format_with_commas(sale.items[index].stock.into()),
@@ -104,7 +104,7 @@ impl SaleSetting {
 
     /// Returns the value as a person reads it.
     pub fn display_value(self, cx: &Cx, sale: &Sale) -> String {
-        match (self, self.input_value(cx, sale)) {
+        match (self, self.stored_value_as_input(cx, sale)) {
             (SaleSetting::OpensAt, _) => cx.format_time(sale.opens_at),
             (SaleSetting::ClosesAt, _) => cx.format_time(sale.closes_at),
             (SaleSetting::CloseWhenSoldOut | SaleSetting::RestrictReads, flag) => {
@@ -133,7 +133,7 @@ impl SaleSetting {
             SaleSetting::OpensAt | SaleSetting::ClosesAt => cx.time_field(&name, &label, None).required(),
             SaleSetting::Stock(_) | SaleSetting::RejoinMax => field.required(),
             SaleSetting::Title | SaleSetting::RunningTime(_) => field,
-            SaleSetting::Description(_) => field.input(Input::Lines),
+            SaleSetting::Description(_) => field.with_input_type(Input::Lines),
             // A browser always sends a drop-down list, unlike a checkbox. So a missing parameter never means "no".
             SaleSetting::CloseWhenSoldOut | SaleSetting::RestrictReads => {
                 cx.select_field(&name, &label, &[("no", cx.t("아니요", "No")), ("yes", cx.t("예", "Yes"))])
@@ -149,7 +149,8 @@ impl SaleSetting {
             SaleSetting::OpensAt => (sale.opens_at, sale.opens_at_local) = (cx.required_time(name)?, None),
             SaleSetting::ClosesAt => (sale.closes_at, sale.closes_at_local) = (cx.required_time(name)?, None),
             SaleSetting::Title => {
-                sale.title = check_length(cx, name, input::text::normalize_line(cx.param(name)), TITLE_CHARS_MAX)?
+                sale.title =
+                    check_length(cx, name, input::text::normalize_single_line(cx.param(name)), TITLE_CHARS_MAX)?
             }
             SaleSetting::CloseWhenSoldOut => sale.close_when_sold_out = cx.param(name) == "yes",
             SaleSetting::RejoinMax => {
@@ -157,12 +158,16 @@ impl SaleSetting {
             }
             SaleSetting::RestrictReads => sale.line.get_or_insert_default().restrict_reads = cx.param(name) == "yes",
             SaleSetting::Description(index) => {
-                let text = check_length(cx, name, input::text::normalize_lines(cx.param(name)), DESCRIPTION_CHARS_MAX)?;
+                let text =
+                    check_length(cx, name, input::text::normalize_multiline(cx.param(name)), DESCRIPTION_CHARS_MAX)?;
                 items_of_same_show(sale, index).for_each(|item| item.description.clone_from(&text));
             }
             SaleSetting::RunningTime(index) => {
-                let minutes =
-                    if cx.has_param(name) { required_number_in_range(cx, name, RUNNING_MINUTES_RANGE)? } else { 0 };
+                let minutes = if cx.has_non_empty_param(name) {
+                    required_number_in_range(cx, name, RUNNING_MINUTES_RANGE)?
+                } else {
+                    0
+                };
                 let duration =
                     (minutes > 0).then(|| prost_types::Duration { seconds: i64::from(minutes) * 60, nanos: 0 });
                 items_of_same_show(sale, index).for_each(|item| item.duration = duration);

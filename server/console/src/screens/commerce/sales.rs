@@ -34,7 +34,8 @@ pub async fn list(cx: &Cx) -> ScreenResult {
         sales.iter().map(|sale| sale_row(cx, sale)),
         cx.t("아직 판매가 없습니다.", "There are no sales yet."),
     );
-    let create = cx.link(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
+    let create =
+        cx.link_if_permitted(cx.t("새 쿠폰 캠페인", "New coupon campaign"), "campaign", &[]).map(Link::primary);
     // The section has no title, so a refresh finds its new version by the id.
     let section =
         Section::new("", vec![table, Block::links([cx.next_page_link(&next_token, &[])])]).refresh_id("sales");
@@ -42,7 +43,7 @@ pub async fn list(cx: &Cx) -> ScreenResult {
 }
 
 fn sale_row(cx: &Cx, sale: &Sale) -> [Cell; 5] {
-    let id = cx.id_cell(&sale.id, "sale", &[("id", &sale.id)]);
+    let id = cx.linked_id_cell(&sale.id, "sale", &[("id", &sale.id)]);
     [
         id,
         Cell::text(&sale.title),
@@ -72,10 +73,10 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let refresh_url =
         cx.url("sale", &[id_param[0], ("orders", &order_requests.to_string()), ("at", &(now_ms as u32).to_string())]);
 
-    let export = cx.link(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id_param);
+    let export = cx.link_if_permitted(cx.t("주문 내려받기 (CSV)", "Download orders (CSV)"), "orders.csv", &id_param);
     let mut sections = vec![
         Section::new("", vec![sale_figures(cx, &sale, order_requests, rate, export.clone())])
-            .without_frame()
+            .without_border()
             .refresh_id("figures"),
     ];
     if let Some(line) = &sale.line {
@@ -86,7 +87,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
                 .remark(format!("/ {}", format_with_commas(line.active_max.into()))),
             Figure::new(cx.t("누적 입장", "Entered so far"), format_with_commas(line.entered)),
         ]);
-        sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![figures]).without_frame().refresh_id("line"));
+        sections.push(Section::new(cx.t("대기열", "Waiting line"), vec![figures]).without_border().refresh_id("line"));
     }
     let note = cx.t(
         "ID를 누르면 설명과 공연 시간을 바꿀 수 있습니다.",
@@ -105,7 +106,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         let form = sale_edit::form(cx, &sale, None).side_by_side();
         sections.push(Section::new(cx.t("수량과 기간 변경", "Change stock and times"), vec![form.into()]));
     }
-    let state_link = |text, to| cx.link(text, "sale-state", &[id_param[0], ("to", to)]);
+    let state_link = |text, to| cx.link_if_permitted(text, "sale-state", &[id_param[0], ("to", to)]);
     let page = Page::new(
         if sale.title.is_empty() { sale.id.clone() } else { format!("{} ({})", sale.title, sale.id) },
         sections,
@@ -116,7 +117,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             .map(Link::primary)
             .filter(|_| sale.state() != SaleState::Open),
         state_link(cx.t("지금 종료", "Close now"), "closed")
-            .map(Link::dangerous)
+            .map(Link::with_bad_tone)
             .filter(|_| sale.state() != SaleState::Closed),
     ]);
     Ok(Page { refresh_url, ..page }.into())
@@ -161,7 +162,7 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
     if sale.unknown_payments > 0 {
         let figure =
             Figure::new(cx.t("결제 여부 불명", "Payment unknown"), format_with_commas(sale.unknown_payments.into()));
-        let queries = cx.link("", "triggers", &[("topic", "payment.query")]);
+        let queries = cx.link_if_permitted("", "triggers", &[("topic", "payment.query")]);
         figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(queries));
     }
     Block::figures(figures)
@@ -183,7 +184,7 @@ fn setting_facts(cx: &Cx, sale: &Sale) -> Block {
         facts.push((tr!(cx, "설명: {name}", "Description: {name}"), Cell::text(&item.description)));
         facts.push((tr!(cx, "공연 시간: {name}", "Running time: {name}"), Cell::Text(length)));
     }
-    Block::facts(facts)
+    Block::non_empty_facts(facts)
 }
 
 fn item_table(cx: &Cx, sale: &Sale) -> Block {
@@ -193,7 +194,7 @@ fn item_table(cx: &Cx, sale: &Sale) -> Block {
             if item.price_won == 0 { cx.t("무료", "no charge").into() } else { cx.format_won(item.price_won) },
         );
         [
-            cx.id_cell(&item.id, "sale-edit", &[("id", &sale.id), ("item", &item.id)]),
+            cx.linked_id_cell(&item.id, "sale-edit", &[("id", &sale.id), ("item", &item.id)]),
             Cell::text(&item.name),
             cx.state_badge(item.availability()),
             price,
@@ -260,7 +261,7 @@ pub async fn export_orders(cx: &Cx) -> ScreenResult {
                 "파일이 {mib_max} MiB를 넘어 내려받을 수 없습니다. 운영자에게 주문 내보내기를 요청하세요.",
                 "The file would exceed {mib_max} MiB. Ask an operator to export the orders."
             );
-            return Err(Error::Forbidden { why });
+            return Err(Error::ResourceDenied { why });
         }
         request.page_token = page.next_page_token;
         // Later pages belong to the same export, so they get no audit entries of their own.

@@ -213,8 +213,8 @@ impl<'a> Search<'a> {
 
 /// Returns the parts of a text that may be a link: one within a pasted message, or all of it without its spaces.
 fn link_tokens(text: &str) -> Vec<String> {
-    let in_message = text.split(' ').filter(|word| word.contains('/')).map(input::link::token_from_url);
-    let candidates = in_message.chain([input::link::token_from_url(&text.replace(' ', ""))]);
+    let in_message = text.split(' ').filter(|word| word.contains('/')).map(input::link::trimmed_last_path_segment);
+    let candidates = in_message.chain([input::link::trimmed_last_path_segment(&text.replace(' ', ""))]);
     let mut links: Vec<_> = candidates.filter(|token| token.len() >= GIFT_LINK_TOKEN_CHARS).take(3).collect();
     links.dedup();
     links

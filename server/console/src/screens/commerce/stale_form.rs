@@ -8,7 +8,7 @@ use crate::context::Cx;
 
 /// Returns a short fingerprint of a text that a form shows. It ignores the line endings that browsers change.
 pub fn fingerprint(text: &str) -> String {
-    hex::encode(&cache::hash_parts([input::text::normalize_lines(text).as_bytes()])[..8])
+    hex::encode(&cache::hash_parts([input::text::normalize_multiline(text).as_bytes()])[..8])
 }
 
 /// Returns the error for a form whose record has changed. The form is then shown again, with the record as it is now.

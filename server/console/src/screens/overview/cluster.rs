@@ -17,9 +17,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let alarms = [&status.alarms[..], &status.review_alarms].concat();
     let mut notices = vec![match alarms.len() as u64 {
         0 => Notice::new(Tone::Good, cx.t("경보가 없습니다", "There is no alarm"), Vec::<String>::new()),
-        count => {
-            Notice::new(Tone::Bad, format!("{}{}", cx.t("경보 ", ""), cx.format_count(count, "건", "alarm")), alarms)
-        }
+        count => Notice::new(
+            Tone::Bad,
+            format!("{}{}", cx.t("경보 ", ""), cx.format_count_with_unit(count, "건", "alarm")),
+            alarms,
+        ),
     }];
     if !status.warnings.is_empty() {
         notices.push(Notice::new(Tone::Warning, cx.t("권고 사항", "Warnings"), status.warnings.clone()));
@@ -27,7 +29,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let node = status.node;
     let version = &status.version;
     let sections = vec![
-        Section::new("", notices.into_iter().map(Block::from).collect()).without_frame().refresh_id("alarms"),
+        Section::new("", notices.into_iter().map(Block::from).collect()).without_border().refresh_id("alarms"),
         Section::new(cx.t("노드", "Nodes"), vec![node_table(cx, &status)])
             .note(tr!(
                 cx,
@@ -40,7 +42,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
             .note(executors_note(cx, &status))
             .refresh_id("executors"),
     ];
-    let page = Page::new(cx.t("클러스터", "Cluster"), sections).actions([cx.link(
+    let page = Page::new(cx.t("클러스터", "Cluster"), sections).actions([cx.link_if_permitted(
         cx.t("감사 로그", "Audit log"),
         "audit",
         &[],
@@ -162,7 +164,7 @@ fn executor_table(cx: &Cx, status: &StatusResponse) -> Block {
 
 pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
     let hour_ago = to_proto_time(cx.now() - SignedDuration::from_hours(1));
-    let filter = cx.filter_form("audit", &[], cx.t("조회", "Show"));
+    let filter = cx.new_filter_form("audit", &[], cx.t("조회", "Show"));
     let filter = filter.fields([cx.time_field("since", cx.t("시작 시각", "Since"), hour_ago)]);
     let mut sections = vec![Section { is_narrow: true, ..Section::new("", vec![filter.into()]) }];
     if cx.form_error.is_none() {

@@ -43,7 +43,7 @@ impl CountKind {
             // This screen needs no filter.
             CountKind::DeadLetters => ("dead-letters", ("", "")),
         };
-        cx.link(format_with_commas(count), screen, &[("topic", topic), filter])
+        cx.link_if_permitted(format_with_commas(count), screen, &[("topic", topic), filter])
     }
 
     /// Returns the count as a large, labeled number.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use input::number::format_with_commas;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::peers::{pause_sync, read_index};
 use proto::v1::{
@@ -28,7 +28,7 @@ fn pause_scope_name(cx: &Cx) -> String {
     let topic = cx.param("topic");
     let namespace = &cx.namespace;
     match topic {
-        "" if cx.has_param("all") => tr!(cx, "모든 네임스페이스", "all namespaces"),
+        "" if cx.has_non_empty_param("all") => tr!(cx, "모든 네임스페이스", "all namespaces"),
         "" => tr!(cx, "네임스페이스 {namespace}", "namespace {namespace}"),
         _ => tr!(cx, "토픽 {topic}", "topic {topic}"),
     }
@@ -36,7 +36,7 @@ fn pause_scope_name(cx: &Cx) -> String {
 
 /// Returns the namespace to pause or resume, or `*` for all.
 fn pause_scope_namespace(cx: &Cx) -> String {
-    if cx.has_param("all") && !cx.has_param("topic") { "*" } else { &cx.namespace }.to_owned()
+    if cx.has_non_empty_param("all") && !cx.has_non_empty_param("topic") { "*" } else { &cx.namespace }.to_owned()
 }
 
 /// Returns the screen from which the person came, with its parameters.
@@ -59,23 +59,23 @@ fn redirect_to_previous_screen(cx: &Cx, notice: String) -> Reply {
 async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
     let node = cx.node();
     tokio::join!(
-        read_index::wait_for_acknowledged_writes(node, Call::with_timeout(PAUSE_SYNC_TIMEOUT * 2)),
-        pause_sync::compare_with_peers(node, PAUSE_SYNC_TIMEOUT)
+        read_index::wait_for_acknowledged_writes(node, CallContext::with_timeout(PAUSE_SYNC_TIMEOUT * 2)),
+        pause_sync::learn_newest_from_peers(node, PAUSE_SYNC_TIMEOUT)
     );
-    let newest = pause_sync::newest_pause(node, &pause_scope_namespace(cx), cx.param("topic"))?;
+    let newest = pause_sync::newest_pause_or_resume(node, &pause_scope_namespace(cx), cx.param("topic"))?;
     // A pause from before release 0.4.0 has the stamp 0, so its start time is needed to distinguish it.
     Ok((newest.pause.is_some(), format!("{}-{}", newest.stamp, newest.pause.map_or(0, |pause| pause.since))))
 }
 
 async fn form_with_pause_state(cx: &Cx, screen: &'static str, button: &str) -> Result<Form, Error> {
     let (_, shown_state) = pause_state(cx).await?;
-    Ok(cx.post_form(screen, &[cx.params_named(SCOPE_PARAMS), vec![("seen", &*shown_state)]].concat(), button))
+    Ok(cx.new_post_form(screen, &[cx.params_named(SCOPE_PARAMS), vec![("seen", &*shown_state)]].concat(), button))
 }
 
 /// Returns whether the pause has changed since the form was shown. Fails if the form would undo that change.
 async fn detect_pause_change(cx: &Cx, wants_pause: bool) -> Result<bool, Error> {
     let (is_paused, state) = pause_state(cx).await?;
-    let has_changed = cx.has_param("seen") && cx.param("seen") != state;
+    let has_changed = cx.has_non_empty_param("seen") && cx.param("seen") != state;
     let text = match (is_paused, wants_pause) {
         (true, false) if has_changed => cx.t(
             "이 화면을 연 뒤에 새로 일시 중지되어 재개하지 않았습니다. 중지 사유를 확인하고, 그래도 재개하려면 다시 누르세요.",
@@ -107,20 +107,21 @@ pub async fn pause(cx: &Cx) -> ScreenResult {
     let reason = cx.required_reason()?;
     // If it was paused after the form was shown, an empty reason keeps the reason of that pause.
     let reason = if detect_pause_change(cx, true).await? { String::new() } else { reason };
-    let (outstanding, unconfirmed) = if name.is_empty() {
+    let (triggers_at_executors, unconfirmed_partitions) = if name.is_empty() {
         let paused = cx.call(PauseNamespaceRequest { namespace, reason }).await?;
         (paused.outstanding, paused.unconfirmed)
     } else {
         let paused = cx.call(PauseDeliveryRequest { namespace, name, reason }).await?;
         (paused.outstanding, paused.unconfirmed)
     };
-    if !unconfirmed.is_empty() {
-        let reason =
-            format!("the pause is in force except in the partitions {unconfirmed:?}, which get it when they return");
+    if !unconfirmed_partitions.is_empty() {
+        let reason = format!(
+            "the pause is in force except in the partitions {unconfirmed_partitions:?}, which get it when they return"
+        );
         return Err(Error::OutcomeUnknown { reason });
     }
     let target = pause_scope_name(cx);
-    let held = cx.format_trigger_count(outstanding);
+    let held = cx.format_trigger_count(triggers_at_executors);
     let notice = tr!(
         cx,
         "{target}의 전달을 일시 중지했습니다. 실행기에 남은 작업: {held}.",
@@ -144,7 +145,7 @@ pub async fn resume_form(cx: &Cx) -> ScreenResult {
         "예정 시각이 지나 기다리는 작업({waiting})을 바로 전달합니다. 잘못된 작업은 재개하기 전에 취소하거나 건너뛰세요.",
         "The work that is due and waiting ({waiting}) is delivered at once. Cancel or skip wrong work before you resume.",
     );
-    let review = cx.link(cx.t("일괄 변경", "Bulk change"), "bulk", &cx.params_named(&["topic"]));
+    let review = cx.link_if_permitted(cx.t("일괄 변경", "Bulk change"), "bulk", &cx.params_named(&["topic"]));
     let form = form_with_pause_state(cx, "resume", &title).await?;
     Ok(cx.form_page(title, vec![Block::Text(text), Block::links([review])], form, back_url(cx)))
 }
@@ -152,13 +153,13 @@ pub async fn resume_form(cx: &Cx) -> ScreenResult {
 pub async fn resume(cx: &Cx) -> ScreenResult {
     detect_pause_change(cx, false).await?;
     let namespace = pause_scope_namespace(cx);
-    let unconfirmed = match cx.param("topic") {
+    let unconfirmed_partitions = match cx.param("topic") {
         "" => cx.call(ResumeNamespaceRequest { namespace }).await?.namespace.map(|resumed| resumed.unconfirmed),
         name => {
             cx.call(ResumeTopicRequest { namespace, name: name.into() }).await?.topic.map(|resumed| resumed.unconfirmed)
         }
     };
-    if let Some(unconfirmed) = unconfirmed.filter(|unconfirmed| !unconfirmed.is_empty()) {
+    if let Some(unconfirmed) = unconfirmed_partitions.filter(|unconfirmed| !unconfirmed.is_empty()) {
         let reason =
             format!("work has resumed except in the partitions {unconfirmed:?}, which follow when they return");
         return Err(Error::OutcomeUnknown { reason });
@@ -188,7 +189,7 @@ pub async fn rate_and_target_form(cx: &Cx) -> ScreenResult {
     let current = cx.format_duration(duration_ms(topic.target));
     let hint = tr!(cx, "비워 두면 {current} 그대로입니다.", "Leave it empty to keep {current}.");
     let target = cx.field("target", cx.t("허용 지연(목표)", "Lateness target")).hint(hint);
-    let form = cx.post_form(
+    let form = cx.new_post_form(
         "rate",
         &[cx.params_named(SCOPE_PARAMS), vec![("version", &*version)]].concat(),
         cx.t("저장", "Save"),
@@ -205,7 +206,8 @@ pub async fn set_rate_and_target(cx: &Cx) -> ScreenResult {
     let name = cx.required_text("topic")?;
     let rate = cx.required_number::<u32>("rate_per_second")?;
     let (Topic { mut version, target: current_target, .. }, current_rate) = topic_with_rate(cx, &name).await?;
-    let target = if cx.has_param("target") { cx.required_duration("target")?.try_into().ok() } else { current_target };
+    let target =
+        if cx.has_non_empty_param("target") { cx.required_duration("target")?.try_into().ok() } else { current_target };
     // Compare the versions here. A topic has version 0 until it is first configured, and the API reads an expected
     // version of 0 as "any".
     if (rate != current_rate || target != current_target) && version != cx.required_number::<u64>("version")? {

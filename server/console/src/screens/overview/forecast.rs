@@ -41,7 +41,7 @@ impl Resolution {
     /// Returns a link without text to the triggers of a cell, in the page's namespace, if the person may open it.
     pub fn trigger_list_link(self, cx: &Cx, cell: &ForecastCell) -> Option<Link> {
         let end = from_proto_time(cell.start)? + SignedDuration::from_secs(self as i64);
-        cx.link(
+        cx.link_if_permitted(
             "",
             "triggers",
             &[("from", &cx.format_time_for_input(cell.start)), ("to", &cx.format_time_for_input(to_proto_time(end)))],

@@ -7,7 +7,7 @@ use futures::future::OptionFuture;
 use input::number::format_with_commas;
 use jiff::SignedDuration;
 use node::error::Error;
-use node::validate::RESERVED_PREFIX;
+use node::validate::INTERNAL_NAME_PREFIX;
 use proto::admin::v1::{LateCause, LateTrigger, ListLateRequest, StatusRequest};
 use proto::gift::v1::SummarizeGiftsRequest;
 use proto::v1::{ForecastResponse, ListBacklogRequest, ListBacklogResponse, ListTopicsRequest, Topic, TopicBacklog};
@@ -25,7 +25,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let sees_all_namespaces = cx.sees_all_namespaces();
     let verdict = async {
         let status = OptionFuture::from(sees_all_namespaces.then(|| cx.call_cached(StatusRequest {}))).await;
-        verdict::sections(cx, status.as_ref()).await
+        verdict::verdict_and_peak_sections(cx, status.as_ref()).await
     };
     let ([verdict, peaks], by_minute, by_second, late, backlog, topics) = tokio::join!(
         verdict,
@@ -53,7 +53,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     // A page refresh matches each section with its new version by its `refresh_id`. The figures have no title.
     let mut sections = vec![
         verdict,
-        cx.section_or_error("", figures).without_frame().refresh_id("figures"),
+        cx.section_or_error("", figures).without_border().refresh_id("figures"),
         peaks,
         cx.section_or_error(cx.t("토픽", "Topics"), table).refresh_id("topics"),
     ];
@@ -85,10 +85,10 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         sections.push(cx.section_or_error(cx.t("최근 지연", "Recently late"), table).refresh_id("late"));
     }
     let page = Page::new(cx.t("오늘 밤", "Tonight"), sections).actions([
-        cx.link(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[]),
-        cx.link(cx.t("네임스페이스 중지", "Pause namespace"), "pause", &[]).map(Link::dangerous),
-        cx.link(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")])
-            .map(Link::dangerous)
+        cx.link_if_permitted(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), "gifts-today", &[]),
+        cx.link_if_permitted(cx.t("네임스페이스 중지", "Pause namespace"), "pause", &[]).map(Link::with_bad_tone),
+        cx.link_if_permitted(cx.t("전체 중지", "Pause all"), "pause", &[("all", "yes")])
+            .map(Link::with_bad_tone)
             .filter(|_| sees_all_namespaces),
     ]);
     Ok(cx.auto_refreshing_page(page))
@@ -147,7 +147,7 @@ fn forecast_figures(cx: &Cx, day_forecast: &ForecastResponse, other_namespaces: 
     [
         Figure::new(cx.t("24시간 내 예정", "Due in 24 hours"), due)
             .remark(join_details([tr!(cx, "그 이후 {later}", "{later} later"), scope.clone()]))
-            .link(cx.link("", "triggers", &[("from", &from), ("to", &to)])),
+            .link(cx.link_if_permitted("", "triggers", &[("from", &from), ("to", &to)])),
         Figure::new(cx.t("가장 바쁜 1분", "Busiest minute"), format_with_commas(busiest.map_or(0, |cell| cell.count)))
             .remark(join_details([at.unwrap_or_default(), scope]))
             .link(busiest.and_then(|cell| Resolution::Minute.trigger_list_link(cx, cell))),
@@ -165,12 +165,13 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
         let params = [("topic", name)];
         let rate = topic.limits.as_ref().map(|limits| limits.rate_per_second()).filter(|rate| *rate > 0);
         let toggle = match topic.paused {
-            true => cx.link(cx.t("재개", "Resume"), "resume", &params),
-            false => cx.link(cx.t("중지", "Pause"), "pause", &params),
+            true => cx.link_if_permitted(cx.t("재개", "Resume"), "resume", &params),
+            false => cx.link_if_permitted(cx.t("중지", "Pause"), "pause", &params),
         };
-        let executors = cx.link("", "topic", &params).map(|link| Link { href: link.href + "#executors", ..link });
+        let executors =
+            cx.link_if_permitted("", "topic", &params).map(|link| Link { href: link.href + "#executors", ..link });
         [
-            cx.id_cell(name, "topic", &params),
+            cx.linked_id_cell(name, "topic", &params),
             topic::state_badge(cx, topic, backlog),
             CountKind::Scheduled.cell(cx, name, counts.scheduled),
             CountKind::Blocked.cell(cx, name, counts.blocked),
@@ -180,7 +181,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
             counts::linked_count_cell(cx, backlog.executors.into(), Tone::Plain, executors),
             rate.map_or_else(|| Cell::Number(Tone::Muted, cx.t("무제한", "none").into()), Cell::number),
             Cell::text(input::text::truncate(&backlog.last_error, 120)),
-            Cell::actions(name, [toggle, cx.link(cx.t("속도", "Rate"), "rate", &params)]),
+            Cell::actions(name, [toggle, cx.link_if_permitted(cx.t("속도", "Rate"), "rate", &params)]),
         ]
     };
     let headers = [
@@ -203,7 +204,7 @@ fn topic_table(cx: &Cx, topics: &[Topic], backlog: &ListBacklogResponse) -> Bloc
     Block::table(
         cx.t("토픽", "Topics"),
         headers,
-        topics.iter().filter(|topic| !topic.name.starts_with(RESERVED_PREFIX)).map(row),
+        topics.iter().filter(|topic| !topic.name.starts_with(INTERNAL_NAME_PREFIX)).map(row),
         empty,
     )
 }
@@ -241,10 +242,10 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
         LateCause::Executor => cx.t("느린 실행 또는 재시도", "Slow or retried work"),
     };
     [
-        cx.id_cell(&late.id, "trigger", &[("ns", &late.namespace), ("id", &late.id)]),
-        match late.topic.starts_with(RESERVED_PREFIX) {
+        cx.linked_id_cell(&late.id, "trigger", &[("ns", &late.namespace), ("id", &late.id)]),
+        match late.topic.starts_with(INTERNAL_NAME_PREFIX) {
             true => Cell::Id(late.topic.clone()),
-            false => cx.id_cell(&late.topic, "topic", &[("ns", &late.namespace), ("topic", &late.topic)]),
+            false => cx.linked_id_cell(&late.topic, "topic", &[("ns", &late.namespace), ("topic", &late.topic)]),
         },
         cx.time_cell(late.due),
         Cell::NoWrap(cx.format_duration(duration_ms(late.late))),
@@ -275,12 +276,13 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
             }
         }
         let [from, to] = [day, day + 1].map(|day| cx.format_time_for_input(start(day)));
-        let sends_link = || cx.link("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
+        let sends_link =
+            || cx.link_if_permitted("", "triggers", &[("topic", "gift.send"), ("from", &from), ("to", &to)]);
         let kinds = [
             (cx.t("발송 예정", "To be sent"), sends_link()),
             (cx.t("발송 대기", "Waiting"), sends_link()),
             (cx.t("발송됨", "Sent"), None),
-            (cx.t("발송 여부 불명", "Send unknown"), cx.link("", "attention", &[])),
+            (cx.t("발송 여부 불명", "Send unknown"), cx.link_if_permitted("", "attention", &[])),
             (cx.t("실패", "Failed"), None),
             (cx.t("취소됨", "Cancelled"), None),
             (cx.t("결제 대기", "Payment pending"), None),
@@ -292,7 +294,7 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
         let from = cx.format_time(start(day));
         let to = cx.format_time(start(day + 1));
         sections
-            .push(Section::new(title, vec![Block::figures(figures)]).note(format!("{from} – {to}")).without_frame());
+            .push(Section::new(title, vec![Block::figures(figures)]).note(format!("{from} – {to}")).without_border());
     }
     Ok(Page::new(cx.t("오늘과 내일의 선물", "Gifts of today and tomorrow"), sections).into())
 }

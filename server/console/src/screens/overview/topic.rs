@@ -49,7 +49,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let since = since.unwrap_or_default();
     let settings = topic.as_ref().map(|topic| vec![setting_facts(cx, topic)]).map_err(Clone::clone);
     let sections = vec![
-        cx.section_or_error("", status).without_frame().refresh_id("now"),
+        cx.section_or_error("", status).without_border().refresh_id("now"),
         activity_section("errors", cx.t("오류", "Errors"), &|activity| error_blocks(cx, activity)).note(&since),
         activity_section("work", cx.t("처리 현황", "Recent work"), &|activity| {
             recent_work_blocks(cx, name, activity)
@@ -63,11 +63,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     // `back` names the screen to which a form returns.
     let params = [("topic", name), ("back", "topic")];
     Ok(cx.auto_refreshing_page(Page::new(tr!(cx, "토픽 {name}", "Topic {name}"), sections).actions([
-        cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
-        cx.link(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
+        cx.link_if_permitted(cx.t("트리거 보기", "Show triggers"), "triggers", &params[..1]),
+        cx.link_if_permitted(cx.t("속도·목표 변경", "Change rate or target"), "rate", &params),
         match topic.is_ok_and(|topic| topic.paused) {
-            true => cx.link(cx.t("재개", "Resume"), "resume", &params),
-            false => cx.link(cx.t("중지", "Pause"), "pause", &params).map(Link::dangerous),
+            true => cx.link_if_permitted(cx.t("재개", "Resume"), "resume", &params),
+            false => cx.link_if_permitted(cx.t("중지", "Pause"), "pause", &params).map(Link::with_bad_tone),
         },
     ])))
 }
@@ -87,7 +87,7 @@ fn unknown_topic_page(
         "The namespace {namespace} has no topic “{name}”. The first trigger creates its topic.",
     );
     // "tonight" is the overview screen, which lists the topics.
-    let line = NoticeLine::new(text, cx.link(cx.t("모든 토픽 보기", "Show all topics"), "tonight", &[]));
+    let line = NoticeLine::new(text, cx.link_if_permitted(cx.t("모든 토픽 보기", "Show all topics"), "tonight", &[]));
     let (title, notice) = match findings.is_empty() {
         true => (
             cx.t("없는 토픽", "Unknown topic").to_owned(),
@@ -95,7 +95,7 @@ fn unknown_topic_page(
         ),
         false => (tr!(cx, "토픽 {name}", "Topic {name}"), attention_notice(cx, findings)),
     };
-    let mut sections = vec![Section::new("", vec![notice.into()]).without_frame().refresh_id("now")];
+    let mut sections = vec![Section::new("", vec![notice.into()]).without_border().refresh_id("now")];
     if let Some(activity) = activity.filter(|activity| !activity.executors.is_empty()) {
         let table = executor_table(cx, &activity.executors);
         sections.push(Section::new(cx.t("실행기", "Executors"), vec![table]).refresh_id("executors"));
@@ -141,7 +141,7 @@ fn status_blocks(
         warnings.push(text.to_owned().into());
     }
     let pause = topic.pause.as_ref().map(|pause| cx.pause_text(pause, name)).unwrap_or_default();
-    let mut blocks = vec![Block::facts([
+    let mut blocks = vec![Block::non_empty_facts([
         (cx.t("상태", "State"), state_badge(cx, topic, backlog)),
         (cx.t("일시 중지", "Pause"), Cell::Text(pause)),
     ])];
@@ -162,13 +162,13 @@ fn status_blocks(
 fn error_blocks(cx: &Cx, activity: &GetTopicActivityResponse) -> Vec<Block> {
     let row = |group: &ErrorGroup| {
         let params = [("topic", &*group.topic), ("group", &*group.error)];
-        let dead_letters = cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
+        let dead_letters = cx.link_if_permitted(cx.t("데드 레터", "Dead letters"), "dead-letters", &params);
         let cells = [
             Cell::text(&group.error),
             Cell::number(group.count),
             cx.time_cell(group.first),
             cx.time_cell(group.last),
-            cx.id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
+            cx.linked_id_cell(&group.example_id, "trigger", &[("id", &group.example_id)]),
             Cell::actions(&group.error, [dead_letters]),
         ];
         (group.error.clone(), cells)
@@ -227,7 +227,7 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     let headers = [cx.t("시각", "Time"), names[0], names[1], names[2]];
     // The linked list filters by due time, so it omits work that was due before the recorded activity begins.
     let since = cx.format_time_for_input(activity.since);
-    let completed = cx.link("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
+    let completed = cx.link_if_permitted("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
     let errors = Link::new("", "#errors".into());
     vec![
         Block::figures([
@@ -277,7 +277,7 @@ fn setting_facts(cx: &Cx, topic: &Topic) -> Block {
     let per_second = format_with_commas(rate);
     let initial_backoff = duration(retry.initial_backoff);
     let max_backoff = duration(retry.max_backoff);
-    Block::facts([
+    Block::non_empty_facts([
         (cx.t("속도 제한", "Rate limit"), limit(rate, tr!(cx, "초당 {per_second}개", "{per_second} a second"))),
         (cx.t("동시 실행 제한", "Concurrency limit"), limit(concurrency, format_with_commas(concurrency))),
         (cx.t("허용 지연(목표)", "Lateness target"), Cell::Text(duration(topic.target))),

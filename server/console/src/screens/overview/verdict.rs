@@ -18,7 +18,7 @@ const FINDINGS_SHOWN_MAX: usize = 20;
 
 /// Returns the sections of the verdict and of its peaks. `status` is `None` if the API key is limited to some
 /// namespaces.
-pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
+pub async fn verdict_and_peak_sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -> [Section; 2] {
     // The empty name stands for the namespace that is selected in the console.
     let namespace = if cx.sees_all_namespaces() { "*" } else { "" }.into();
     let verdict = cx.call_cached(GetVerdictRequest { namespace }).await;
@@ -32,7 +32,7 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
     let mut doubts = Vec::from_iter(error.map(failed_check));
     let verdict = verdict.unwrap_or_default();
     let format_total = |lines: &[NoticeLine], findings: &[Finding], noun| {
-        cx.format_count((lines.len() + findings.len()) as u64, "건", noun)
+        cx.format_count_with_unit((lines.len() + findings.len()) as u64, "건", noun)
     };
     let problem_count = format_total(&problems, &verdict.problems, "problem");
     let doubt_count = format_total(&doubts, &verdict.doubts, "doubt");
@@ -72,7 +72,7 @@ pub async fn sections(cx: &Cx, status: Option<&Result<StatusResponse, Error>>) -
         notices.push(Notice::new(Tone::Plain, title, finding_lines(cx, &verdict.unjudged, false)).into());
     }
     let peaks = Section::new(cx.t("피크", "Peaks"), vec![peak_table(cx, &verdict.peaks, verdict.as_of.is_some())]);
-    [Section::new("", notices).without_frame().refresh_id("verdict"), peaks.refresh_id("peaks")]
+    [Section::new("", notices).without_border().refresh_id("verdict"), peaks.refresh_id("peaks")]
 }
 
 /// Returns the problems and doubts of one topic, for its own page. It has none if the verdict is unavailable.
@@ -92,7 +92,7 @@ pub async fn topic_findings(cx: &Cx, topic: &str) -> Vec<NoticeLine> {
 }
 
 fn cluster_link(cx: &Cx) -> Option<Link> {
-    cx.link(cx.t("클러스터 보기", "Show cluster"), "cluster", &[])
+    cx.link_if_permitted(cx.t("클러스터 보기", "Show cluster"), "cluster", &[])
 }
 
 fn finding_lines(cx: &Cx, findings: &[Finding], is_certain: bool) -> Vec<NoticeLine> {
@@ -118,7 +118,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
     let late = lateness_text(cx, finding, is_certain);
     // Each link below uses only the leading parameters that its screen needs.
     let params = [("ns", namespace.as_str()), ("topic", topic), ("blocked", "yes")];
-    let topic_link = || cx.link(cx.t("토픽 보기", "Show topic"), "topic", &params[..2]);
+    let topic_link = || cx.link_if_permitted(cx.t("토픽 보기", "Show topic"), "topic", &params[..2]);
     let (text, link) = match finding.kind() {
         FindingKind::Paused => (
             tr!(cx, "{name}: {work}가 예정되어 있지만 일시 중지 상태입니다.", "{name} expects {work}, and is paused."),
@@ -146,7 +146,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                 "{name}: 초당 {limit}개의 속도 제한 때문에 {late}",
                 "{name} is limited to {limit} a second, so {late}"
             ),
-            cx.link(cx.t("속도 변경", "Change rate"), "rate", &params[..2]).or_else(topic_link),
+            cx.link_if_permitted(cx.t("속도 변경", "Change rate"), "rate", &params[..2]).or_else(topic_link),
         ),
         FindingKind::ConcurrencyLimit => (
             tr!(
@@ -194,7 +194,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                 "{name}: 데드 레터 {count}개가 다른 작업을 막고 있습니다.",
                 "{name} blocks other work with {count} of its dead letters."
             ),
-            cx.link(cx.t("데드 레터", "Dead letters"), "dead-letters", &params[..2]),
+            cx.link_if_permitted(cx.t("데드 레터", "Dead letters"), "dead-letters", &params[..2]),
         ),
         FindingKind::Blocked => (
             match is_certain {
@@ -209,7 +209,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                     tr!(cx, "{name}: {work} 차단, 시작 시각 미정.", "{name} has {work} blocked, with an unknown start.")
                 }
             },
-            cx.link(cx.t("트리거 보기", "Show triggers"), "triggers", &params),
+            cx.link_if_permitted(cx.t("트리거 보기", "Show triggers"), "triggers", &params),
         ),
         FindingKind::Unavailable | FindingKind::Unspecified if topic.is_empty() => (
             cx.t(
@@ -225,7 +225,7 @@ fn finding_line(cx: &Cx, finding: &Finding, is_certain: bool) -> NoticeLine {
                 "{name}: 일부 시리즈의 실행 시각을 계산할 수 없습니다.",
                 "The dates of some series of {name} cannot be calculated."
             ),
-            cx.link(cx.t("시리즈 보기", "Show series"), "series", &params[..1]),
+            cx.link_if_permitted(cx.t("시리즈 보기", "Show series"), "series", &params[..1]),
         ),
     };
     NoticeLine::new(text, link)
@@ -294,9 +294,10 @@ fn peak_row(cx: &Cx, peak: &Peak) -> [Cell; 5] {
         _ => cx.t("일부 작업을 확인할 수 없음", "Some work is unknown"),
     };
     [
-        cx.id_cell(&qualified_topic(cx, &peak.namespace, &peak.topic), "topic", &params[..2]),
+        cx.linked_id_cell(&qualified_topic(cx, &peak.namespace, &peak.topic), "topic", &params[..2]),
         cx.time_cell(peak.start),
-        cx.link(format_with_commas(peak.count), "triggers", &params).map_or(Cell::number(peak.count), Cell::NumberLink),
+        cx.link_if_permitted(format_with_commas(peak.count), "triggers", &params)
+            .map_or(Cell::number(peak.count), Cell::NumberLink),
         Cell::NoWrap(finish),
         Cell::text(bottleneck),
     ]

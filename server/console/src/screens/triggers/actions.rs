@@ -1,8 +1,8 @@
 //! The actions that change a single trigger, and the conditions under which the API accepts each.
 
-use domain::triggers::{self as business, TriggerOwner};
+use domain::triggers::{self as business, OwningRecordKind};
 use node::error::Error;
-use node::validate::{RESERVED_PREFIX, Violations};
+use node::validate::{INTERNAL_NAME_PREFIX, Violations};
 use proto::v1::{
     AbortRequest, CancelRequest, CloseChildrenRequest, DropDeadLetterRequest, RequeueDeadLetterRequest,
     RescheduleRequest, RetryNowRequest, RunNowRequest, Trigger, TriggerState, When, when,
@@ -27,7 +27,7 @@ pub enum TriggerAction {
 
 impl TriggerAction {
     /// The actions that apply to several rows at once.
-    pub const FOR_SELECTED_ROWS: [TriggerAction; 6] = [
+    pub const MULTI_ROW_ACTIONS: [TriggerAction; 6] = [
         TriggerAction::RunNow,
         TriggerAction::RetryNow,
         TriggerAction::Requeue,
@@ -38,7 +38,7 @@ impl TriggerAction {
 
     /// Returns the action that the request names.
     pub fn from_request(cx: &Cx) -> Result<TriggerAction, Error> {
-        let mut all = TriggerAction::FOR_SELECTED_ROWS
+        let mut all = TriggerAction::MULTI_ROW_ACTIONS
             .into_iter()
             .chain([TriggerAction::Reschedule, TriggerAction::CloseChildren]);
         all.find(|action| action.param_value() == cx.param("action")).ok_or_else(|| no_such_error("action"))
@@ -92,23 +92,26 @@ impl TriggerAction {
     pub fn is_allowed_for_id(self, id: &str) -> bool {
         match self {
             TriggerAction::Reschedule | TriggerAction::RunNow | TriggerAction::CloseChildren => {
-                !id.starts_with(RESERVED_PREFIX)
+                !id.starts_with(INTERNAL_NAME_PREFIX)
             }
-            TriggerAction::Requeue if TriggerOwner::from_trigger_id(id).is_some() => {
-                business::check_requeue(id).is_ok()
+            TriggerAction::Requeue if OwningRecordKind::from_trigger_id(id).is_some() => {
+                business::check_dead_letter_requeue(id).is_ok()
             }
-            TriggerAction::DropDeadLetter if TriggerOwner::from_trigger_id(id).is_some() => {
-                business::check_drop(id).is_ok()
+            TriggerAction::DropDeadLetter if OwningRecordKind::from_trigger_id(id).is_some() => {
+                business::check_dead_letter_drop(id).is_ok()
             }
-            TriggerAction::DropDeadLetter if domain::series::series_of_timer(id).is_some() => true,
-            _ => is_caller_owned(id),
+            TriggerAction::DropDeadLetter if domain::series::series_id_of_timer(id).is_some() => true,
+            _ => is_application_trigger(id),
         }
     }
 
     /// Returns the link to the form of the action, if it applies.
-    pub fn form_link(self, cx: &Cx, trigger: &Trigger) -> Option<Link> {
-        let link =
-            cx.link(self.button_text(cx), "trigger-change", &[("id", &trigger.id), ("action", self.param_value())]);
+    pub fn form_link_if_applicable(self, cx: &Cx, trigger: &Trigger) -> Option<Link> {
+        let link = cx.link_if_permitted(
+            self.button_text(cx),
+            "trigger-change",
+            &[("id", &trigger.id), ("action", self.param_value())],
+        );
         link.filter(|_| self.applies_to(trigger)).map(|link| Link { tone: self.tone(), ..link })
     }
 
@@ -120,11 +123,11 @@ impl TriggerAction {
             _ if trigger.dropped => (cx.t("이미 폐기되었습니다.", "It has been dropped."), None),
             TriggerAction::Cancel if TriggerAction::Abort.applies_to(trigger) => (
                 cx.t("이미 발동되어 취소할 수 없습니다. 대신 중단하세요.", "It has already fired. Abort it instead."),
-                TriggerAction::Abort.form_link(cx, trigger),
+                TriggerAction::Abort.form_link_if_applicable(cx, trigger),
             ),
             TriggerAction::Abort if TriggerAction::Cancel.applies_to(trigger) => (
                 cx.t("아직 발동되지 않았습니다. 대신 취소하세요.", "It has not fired yet. Cancel it instead."),
-                TriggerAction::Cancel.form_link(cx, trigger),
+                TriggerAction::Cancel.form_link_if_applicable(cx, trigger),
             ),
             TriggerAction::RunNow if trigger.blocked.is_some() => {
                 (cx.t("다른 트리거를 기다리고 있습니다.", "It waits for other triggers."), None)
@@ -132,7 +135,7 @@ impl TriggerAction {
             _ if !self.is_allowed_in_state(trigger) => {
                 (cx.t("현재 상태에서는 할 수 없습니다.", "Its state does not allow this."), None)
             }
-            TriggerAction::Requeue if TriggerOwner::from_trigger_id(&trigger.id).is_some() => (
+            TriggerAction::Requeue if OwningRecordKind::from_trigger_id(&trigger.id).is_some() => (
                 cx.t(
                     "다시 실행하면 결제, 환불, 발송이 두 번 될 수 있습니다. 선물이나 주문에서 처리한 뒤 폐기하세요.",
                     "A requeue could charge, refund or send twice. Settle its gift or order, and then drop it.",
@@ -146,7 +149,7 @@ impl TriggerAction {
                 ),
                 record_link,
             ),
-            _ if TriggerOwner::from_trigger_id(&trigger.id).is_some() => (
+            _ if OwningRecordKind::from_trigger_id(&trigger.id).is_some() => (
                 cx.t(
                     "선물, 주문, 판매에 속한 트리거입니다. 그쪽에서 변경하세요.",
                     "It belongs to a gift, an order or a sale. Change that instead.",
@@ -197,20 +200,20 @@ impl TriggerAction {
 }
 
 /// Returns whether a trigger is a caller's work, and not that of a gift, an order or the server.
-pub fn is_caller_owned(id: &str) -> bool {
-    // Unlike a test for `RESERVED_PREFIX`, this accepts the ids that the server generates for callers' work.
-    Violations::collect(|v| v.reject_internal_id("id", id)).is_ok()
+pub fn is_application_trigger(id: &str) -> bool {
+    // Unlike a test for `INTERNAL_NAME_PREFIX`, this accepts the ids that the server generates for callers' work.
+    Violations::run_checks(|v| v.reject_internal_id("id", id)).is_ok()
 }
 
 /// Returns the link to the gift, order or sale that a trigger belongs to.
 pub fn owning_record_link(cx: &Cx, id: &str) -> Option<Link> {
     // The subject is a gift id, `SALE=ORDER`, or `SALE=` for a sale.
     let subject = business::parse_id(id)?.subject;
-    match domain::subject::parse_order(&subject) {
-        None => cx.link(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
-        Some((sale, "")) => cx.link(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),
+    match domain::subject::parse_sale_and_order(&subject) {
+        None => cx.link_if_permitted(tr!(cx, "선물 {subject}", "Gift {subject}"), "gift", &[("id", &subject)]),
+        Some((sale, "")) => cx.link_if_permitted(tr!(cx, "판매 {sale}", "Sale {sale}"), "sale", &[("id", sale)]),
         Some((sale, id)) => {
-            cx.link(tr!(cx, "주문 {subject}", "Order {subject}"), "order", &[("sale", sale), ("id", id)])
+            cx.link_if_permitted(tr!(cx, "주문 {subject}", "Order {subject}"), "order", &[("sale", sale), ("id", id)])
         }
     }
 }

@@ -81,7 +81,7 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
     ];
     if counts.iter().any(|(_, count)| *count > 0) {
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
-        blocks.push(Block::facts(counts.map(|(name, count)| (name, Cell::number(count)))));
+        blocks.push(Block::non_empty_facts(counts.map(|(name, count)| (name, Cell::number(count)))));
     }
     let note = cx.t("자세한 내용은 마지막 결과만 저장됩니다.", "Details are stored only for the latest outcome.");
     Some(Section::new(title, blocks).note(note))

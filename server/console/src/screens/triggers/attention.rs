@@ -3,7 +3,7 @@
 
 use futures::future::{OptionFuture, join};
 use input::number::format_with_commas;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::health::open_parents;
 use proto::gift::v1::{Gift, ListAttentionRequest};
@@ -16,7 +16,7 @@ use crate::view::{Block, Cell, Link, PAGE_SIZE, Page, ScreenResult};
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     // Release 0.3.0 listed the dead letters of a topic under this URL.
-    if cx.has_param("topic") {
+    if cx.has_non_empty_param("topic") {
         return dead_letters::show(cx).await;
     }
     // "settle" is the screen on which an operator resolves a manual review.
@@ -38,7 +38,11 @@ pub async fn show(cx: &Cx) -> ScreenResult {
                 "재시도를 모두 쓰거나 영구 실패한 트리거",
                 "Triggers that ran out of attempts or failed permanently",
             ))
-            .actions([cx.link(cx.t("오류별, 시각별로 보기", "Show by error and time"), "dead-letters", &[])]),
+            .actions([cx.link_if_permitted(
+                cx.t("오류별, 시각별로 보기", "Show by error and time"),
+                "dead-letters",
+                &[],
+            )]),
     ];
     if let Some(parents) = parents {
         let listed_max = open_parents::LISTED_MAX;
@@ -71,7 +75,7 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
         let params = [("topic", name)];
         Some([
             cx.topic_cell(name),
-            Cell::NumberLink(Link::new(format_with_commas(count), cx.url("dead-letters", &params)).dangerous()),
+            Cell::NumberLink(Link::new(format_with_commas(count), cx.url("dead-letters", &params)).with_bad_tone()),
             Cell::actions(name, filter::requeue_and_drop_links(cx, &params)),
         ])
     };
@@ -84,7 +88,9 @@ fn dead_letters_by_topic(cx: &Cx, topics: &[Topic]) -> Vec<Block> {
 /// key.
 async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     let node = cx.node();
-    let ids = open_parents::find_long_open(node, &cx.namespace, Call::with_timeout(node.config().call_timeout)).await?;
+    let ids =
+        open_parents::find_long_unclosed(node, &cx.namespace, CallContext::with_timeout(node.config().call_timeout))
+            .await?;
     let lookups: Vec<_> = ids.iter().map(|id| trigger_links::find_trigger(cx, id)).collect();
     let parents = futures::future::try_join_all(lookups).await?;
     let row = |parent: &Trigger| {
@@ -92,7 +98,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
         let close = trigger_links::close_parent_link(cx, parent)?;
         let pending = cx.url("triggers", &[("label", &format!("parent={}", parent.id))]);
         Some([
-            trigger_links::id_cell(cx, &parent.id),
+            trigger_links::linked_id_cell(cx, &parent.id),
             cx.topic_cell(&parent.topic),
             Cell::NoWrap(cx.format_relative_time(parent.created)),
             Cell::number(counts.total),
@@ -114,7 +120,9 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
 
 /// Returns the link to the next page of the list whose token is the parameter `name`.
 fn show_more_link(cx: &Cx, name: &str, token: &str) -> Block {
-    Block::links([cx.link(cx.t("더 보기", "Show more"), "attention", &[(name, token)]).filter(|_| !token.is_empty())])
+    Block::links([cx
+        .link_if_permitted(cx.t("더 보기", "Show more"), "attention", &[(name, token)])
+        .filter(|_| !token.is_empty())])
 }
 
 async fn gifts_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
@@ -130,9 +138,9 @@ async fn gifts_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
 }
 
 fn gift_row(cx: &Cx, gift: &Gift) -> [Cell; 4] {
-    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &gift.id)]);
+    let settle = cx.link_if_permitted(cx.t("처리", "Settle"), "settle", &[("id", &gift.id)]);
     [
-        cx.id_cell(&gift.id, "gift", &[("id", &gift.id)]),
+        cx.linked_id_cell(&gift.id, "gift", &[("id", &gift.id)]),
         cx.state_badge(gift.state()),
         Cell::Text(cx.translate_event(&gift.trouble)),
         Cell::actions(&gift.id, [settle]),
@@ -157,9 +165,9 @@ fn order_row(cx: &Cx, order: &Order) -> [Cell; 4] {
     // This is the id of the order's payment.
     let id = format!("{}={}", order.sale_id, order.id);
     let problem = Cell::Text(cx.translate_event(order.events.last().map_or("", |event| &event.what)));
-    let settle = cx.link(cx.t("처리", "Settle"), "settle", &[("id", &id)]);
+    let settle = cx.link_if_permitted(cx.t("처리", "Settle"), "settle", &[("id", &id)]);
     [
-        cx.id_cell(&id, "order", &[("sale", &order.sale_id), ("id", &order.id)]),
+        cx.linked_id_cell(&id, "order", &[("sale", &order.sale_id), ("id", &order.id)]),
         cx.state_badge(order.state()),
         problem,
         Cell::actions(&id, [settle]),

@@ -40,7 +40,7 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
     let action = offered_actions(cx).find(|(name, ..)| *name == cx.param("action"));
     let (_, action, ..) =
         action.ok_or_else(|| cx.invalid_field("action", "작업을 선택하세요.", "Choose an action."))?;
-    let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has_param(name));
+    let is_narrowed = ["topic", "label", "from", "to"].iter().any(|name| cx.has_non_empty_param(name));
     if !is_narrowed && filter::selected_state(cx)? == Some(TriggerState::DeadLettered) {
         // This selects all dead letters, as the list does.
         filter.dead_letters.get_or_insert_default();
@@ -51,7 +51,7 @@ fn requested_change(cx: &Cx) -> Result<BulkChange, Error> {
             "Enter a topic, a label or a time.",
         ));
     }
-    if !cx.has_param("topic") && !cx.may_open("triggers") {
+    if !cx.has_non_empty_param("topic") && !cx.may_open("triggers") {
         return Err(cx.invalid_field("topic", "캠페인의 토픽을 입력하세요.", "Enter the topic of the campaign."));
     }
     let by = if *action == BulkAction::Shift { Some(cx.required_duration("by")?) } else { None };
@@ -79,13 +79,13 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         fields.retain(|field| field.name != "blocked");
         fields.extend(filter::dead_letter_fields(cx));
         // `group` is the common text of a group of similar errors.
-        blocks.push(Block::facts([(cx.t("오류", "Error"), Cell::text(cx.param("group")))]));
+        blocks.push(Block::non_empty_facts([(cx.t("오류", "Error"), Cell::text(cx.param("group")))]));
     }
     fields.push(cx.select_field("action", cx.t("작업", "Action"), &options));
     if offered_actions(cx).any(|(_, action, ..)| *action == BulkAction::Shift) {
-        fields.push(cx.field("by", cx.t("옮길 시간", "Shift by")).example(cx.t("30분", "30m")));
+        fields.push(cx.field("by", cx.t("옮길 시간", "Shift by")).with_placeholder(cx.t("30분", "30m")));
     }
-    let form = cx.filter_form("bulk", &cx.params_named(&["state", "group"]), cx.t("미리 보기", "Preview"));
+    let form = cx.new_filter_form("bulk", &cx.params_named(&["state", "group"]), cx.t("미리 보기", "Preview"));
     blocks.push(match options.is_empty() {
         true => Block::Text(
             cx.t("이 상태의 트리거는 일괄 변경할 수 없습니다.", "No bulk change applies to triggers in this state.")
@@ -95,7 +95,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     });
     let mut sections = vec![Section::new("", blocks)];
     // A rejected POST keeps its preview. A rejected GET has none.
-    if cx.has_param("action") && (cx.form_error.is_none() || cx.is_post) {
+    if cx.has_non_empty_param("action") && (cx.form_error.is_none() || cx.is_post) {
         let title = cx.t("미리 보기", "Preview");
         sections.push(match preview_blocks(cx, requested_change(cx)?).await {
             Err(error) if error_reason(&error) == "INVALID_FIELD" => return Err(error),
@@ -122,7 +122,7 @@ fn still_pending_line(cx: &Cx, action: BulkAction, count: u64) -> NoticeLine {
         return (text + cx.t(" 중단하려면 운영자에게 요청하세요.", " An operator can stop them.")).into();
     }
     let abort = [cx.params_named(&["topic", "label", "from", "to", "blocked"]), vec![("action", "abort")]].concat();
-    NoticeLine::new(text, cx.link(cx.t("모두 중단", "Abort all"), "bulk", &abort))
+    NoticeLine::new(text, cx.link_if_permitted(cx.t("모두 중단", "Abort all"), "bulk", &abort))
 }
 
 /// The sums over all pages of a preview.
@@ -240,7 +240,7 @@ async fn preview_blocks(cx: &Cx, change: BulkChange) -> Result<Vec<Block>, Error
         _ => tr!(cx, "{count} 취소", "Cancel {count}"),
     };
     let form = cx
-        .post_form("bulk", &[change_params(cx), vec![("token", &token)]].concat(), button)
+        .new_post_form("bulk", &[change_params(cx), vec![("token", &token)]].concat(), button)
         .fields([cx.reason_field()]);
     blocks.extend([
         Notice::new(Tone::Info, tr!(cx, "{count}를 변경합니다", "This changes {count}"), lines).into(),

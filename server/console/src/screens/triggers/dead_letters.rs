@@ -23,7 +23,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let fields = [topic].into_iter().chain(filter::dead_letter_fields(cx));
     // The form keeps the selected error group in a hidden field. Its section has no title.
     let form = cx
-        .filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter"))
+        .new_filter_form("dead-letters", &cx.params_named(&["group"]), cx.t("조회", "Filter"))
         .fields(fields)
         .side_by_side();
     let sections = [Section::new("", vec![form.into()])].into_iter().chain(results?).collect();
@@ -41,10 +41,10 @@ async fn results(cx: &Cx) -> Result<Vec<Section>, Error> {
 
 async fn error_groups_section(cx: &Cx, conditions: &DeadLetterFilter) -> Section {
     let title = cx.t("오류별", "By error");
-    if cx.has_param("group") {
+    if cx.has_non_empty_param("group") {
         let params_without_group = cx.params_named(&["topic", "error", "died-from", "died-to"]);
         let section = Section::new(cx.t("선택한 오류", "Chosen error"), vec![Block::Code(cx.param("group").into())]);
-        return section.actions([cx.link(
+        return section.actions([cx.link_if_permitted(
             cx.t("모든 오류 보기", "Show all errors"),
             "dead-letters",
             &params_without_group,
@@ -127,7 +127,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
     let row = |trigger: &Trigger| {
         let error = input::text::truncate(&trigger.last_error, ERROR_CHARS_SHOWN).to_owned();
         let cells = [
-            trigger_links::id_cell(cx, &trigger.id),
+            trigger_links::linked_id_cell(cx, &trigger.id),
             cx.topic_cell(&trigger.topic),
             // The time at which it was dead-lettered.
             cx.time_cell(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),

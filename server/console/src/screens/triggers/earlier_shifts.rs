@@ -15,7 +15,7 @@ const FINISHED_SHIFTS_SHOWN_MAX: usize = 3;
 pub fn shift_to_finish(cx: &Cx) -> Option<Result<BulkChange, Error>> {
     let change = hex::decode(cx.param("change")).ok().and_then(|bytes| BulkChange::decode(&bytes[..]).ok());
     let invalid = || cx.invalid_field("action", "미리 보기를 다시 여세요.", "Open the preview again.");
-    cx.has_param("change").then(|| change.ok_or_else(invalid))
+    cx.has_non_empty_param("change").then(|| change.ok_or_else(invalid))
 }
 
 /// Returns the notices about the shifts, with a form for each unfinished one that the person can finish. `params` are
@@ -37,7 +37,7 @@ pub fn warning_blocks(cx: &Cx, shifts: &[BulkShift], params: &[(&str, &str)]) ->
             let shift_params =
                 [("token", &*shift.token), ("change", &change), ("reason", "finish an interrupted shift")];
             blocks.push(
-                cx.post_form("bulk", &[params, &shift_params].concat(), cx.t("마저 옮기기", "Finish that shift"))
+                cx.new_post_form("bulk", &[params, &shift_params].concat(), cx.t("마저 옮기기", "Finish that shift"))
                     .into(),
             );
         }

@@ -6,7 +6,7 @@ use domain::triggers::{
     PAYMENT_REFUND_TOPIC,
 };
 use node::error::Error;
-use node::validate::RESERVED_PREFIX;
+use node::validate::INTERNAL_NAME_PREFIX;
 use proto::v1::{DeadLetterFilter, ListTopicsRequest, TriggerFilter, TriggerState};
 
 use crate::context::Cx;
@@ -40,24 +40,24 @@ pub fn from_request(cx: &Cx) -> Result<TriggerFilter, Error> {
         states: selected_state(cx)?.into_iter().map(i32::from).collect(),
         due_from,
         due_to,
-        blocked: cx.has_param("blocked"),
+        blocked: cx.has_non_empty_param("blocked"),
         dead_letters: has_dead_letter_params(cx).then(|| dead_letter_filter(cx)).transpose()?,
         ..Default::default()
     };
-    if cx.has_param("label") {
+    if cx.has_non_empty_param("label") {
         let expected = cx.t("campaign=spring과 같이 입력하세요.", "Enter a label such as campaign=spring.");
         let (key, value) = cx
             .param("label")
             .split_once('=')
             .filter(|(_, value)| !value.is_empty())
             .ok_or_else(|| Error::invalid("label", expected))?;
-        filter.labels.insert(input::text::normalize_line(key), input::text::normalize_line(value));
+        filter.labels.insert(input::text::normalize_single_line(key), input::text::normalize_single_line(value));
     }
     Ok(filter)
 }
 
 pub fn selected_topic(cx: &Cx) -> String {
-    input::text::normalize_ascii(cx.param("topic"))
+    input::text::fold_lookalikes_and_trim(cx.param("topic"))
 }
 
 /// Returns the single state that the request selects, if there is one. `UNSPECIFIED` is the choice "Any".
@@ -72,7 +72,7 @@ pub fn selected_state(cx: &Cx) -> Result<Option<TriggerState>, Error> {
 }
 
 fn has_dead_letter_params(cx: &Cx) -> bool {
-    DEAD_LETTER_PARAMS.iter().any(|name| cx.has_param(name))
+    DEAD_LETTER_PARAMS.iter().any(|name| cx.has_non_empty_param(name))
 }
 
 /// Returns the request's conditions on dead letters.
@@ -122,7 +122,7 @@ fn param_value<'a>(params: &[(&str, &'a str)], name: &str) -> &'a str {
 
 /// Returns the link to a bulk change of the triggers that `params` select, if a bulk change applies to them. `params`
 /// may preselect an `action`.
-pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
+pub fn bulk_change_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
     let topic = param_value(params, "topic");
     let actions = bulk_actions_for(params);
     let is_offered = match param_value(params, "action") {
@@ -134,15 +134,17 @@ pub fn bulk_link(cx: &Cx, text: &str, params: &[(&str, &str)]) -> Option<Link> {
     // topics.
     let is_narrow = param_value(params, "state") == DEAD_LETTERED
         || ["topic", "label", "from", "to"].iter().any(|name| !param_value(params, name).is_empty());
-    cx.link(text, "bulk", params).filter(|_| is_offered && is_narrow && !topic.starts_with(RESERVED_PREFIX))
+    cx.link_if_permitted(text, "bulk", params)
+        .filter(|_| is_offered && is_narrow && !topic.starts_with(INTERNAL_NAME_PREFIX))
 }
 
 /// Returns the links that requeue and drop all dead letters with these parameters.
 pub fn requeue_and_drop_links(cx: &Cx, params: &[(&str, &str)]) -> [Option<Link>; 2] {
-    let link = |text, action| bulk_link(cx, text, &[params, &[("state", DEAD_LETTERED), ("action", action)]].concat());
+    let link =
+        |text, action| bulk_change_link(cx, text, &[params, &[("state", DEAD_LETTERED), ("action", action)]].concat());
     [
         link(cx.t("모두 다시 실행", "Requeue all"), "requeue"),
-        link(cx.t("모두 폐기", "Drop all"), "drop").map(Link::dangerous),
+        link(cx.t("모두 폐기", "Drop all"), "drop").map(Link::with_bad_tone),
     ]
 }
 
@@ -151,7 +153,7 @@ pub async fn form_fields(cx: &Cx) -> Vec<Field> {
     let blocked = [("", cx.t("전체", "Any")), ("yes", cx.t("차단된 것만", "Only blocked"))];
     vec![
         topic_field(cx).await,
-        cx.field("label", cx.t("레이블", "Label")).example("campaign=spring"),
+        cx.field("label", cx.t("레이블", "Label")).with_placeholder("campaign=spring"),
         // `None`: the field has no initial time.
         cx.time_field("from", cx.t("이 시각부터", "Due from"), None),
         cx.time_field("to", cx.t("이 시각 전까지", "Due before"), None),

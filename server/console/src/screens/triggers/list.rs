@@ -25,9 +25,9 @@ async fn form(cx: &Cx) -> Section {
     let options = [&not_ended[..], &STATES.map(|state| (value(state), cx.state_name(state)))].concat();
     let states = cx.select_field("state", cx.t("상태", "State"), &options);
     let fields = filter::form_fields(cx).await.into_iter().chain([states]);
-    let form = cx.filter_form("triggers", &[], cx.t("조회", "Filter")).fields(fields);
+    let form = cx.new_filter_form("triggers", &[], cx.t("조회", "Filter")).fields(fields);
     let by_id = cx
-        .filter_form("trigger", &[], cx.t("열기", "Open"))
+        .new_filter_form("trigger", &[], cx.t("열기", "Open"))
         .fields([cx.field("id", cx.t("트리거 ID", "Trigger id")).required()]);
     let by_id = Block::Details(cx.t("ID로 열기", "Open by id"), vec![by_id.into()]);
     Section::new("", vec![form.side_by_side().into(), by_id])
@@ -61,7 +61,7 @@ async fn results(cx: &Cx) -> Result<Option<Section>, Error> {
     let split_response = |page: ListResponse| (page.triggers, page.next_page_token, page.total);
     let trigger_page = TriggerPage::read(cx, request, split_response).await?;
     let table = selected_rows::make_selectable(cx, "triggers", table(cx, &trigger_page), &trigger_page.triggers);
-    let bulk = filter::bulk_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
+    let bulk = filter::bulk_change_link(cx, cx.t("이 조건으로 일괄 변경", "Change all that match"), &params);
     let section =
         Section::new(title, vec![table, pager::navigation_links(cx, &trigger_page.next_page_token, &filter::PARAMS)]);
     Ok(Some(
@@ -105,8 +105,8 @@ fn trigger_row(cx: &Cx, trigger: &Trigger) -> (String, [Cell; 6]) {
         _ => cx.format_relative_time(trigger.due),
     };
     let cells = [
-        trigger_links::id_cell(cx, &trigger.id),
-        trigger_links::state_badge(cx, trigger),
+        trigger_links::linked_id_cell(cx, &trigger.id),
+        trigger_links::detailed_state_badge(cx, trigger),
         cx.topic_cell(&trigger.topic),
         cx.time_cell(trigger.due),
         Cell::NoWrap(relative_time),

@@ -28,10 +28,13 @@ pub fn navigation_links(cx: &Cx, next_token: &str, filters: &[&str]) -> Block {
                 .iter()
                 .map(|token| ("before", *token)),
         );
-        cx.link(text, cx.screen, &params)
+        cx.link_if_permitted(text, cx.screen, &params)
     };
-    let (page, earlier_pages) =
-        if cx.has_param("page") { (cx.param("page"), cx.param_values("before")) } else { (FIRST_PAGE, Vec::new()) };
+    let (page, earlier_pages) = if cx.has_non_empty_param("page") {
+        (cx.param("page"), cx.param_values("before"))
+    } else {
+        (FIRST_PAGE, Vec::new())
+    };
     Block::links([
         link(cx.t("첫 페이지", "First page"), FIRST_PAGE, &[])
             .filter(|_| page != FIRST_PAGE && earlier_pages != [FIRST_PAGE]),
@@ -80,7 +83,7 @@ impl TriggerPage {
     }
 
     pub fn is_whole_list_empty(&self, cx: &Cx) -> bool {
-        self.triggers.is_empty() && self.next_page_token.is_empty() && !cx.has_param("page")
+        self.triggers.is_empty() && self.next_page_token.is_empty() && !cx.has_non_empty_param("page")
     }
 
     /// Returns a text with the length of the whole list.
@@ -95,7 +98,7 @@ impl TriggerPage {
     /// Returns the text for a page without rows.
     pub fn empty_text(&self, cx: &Cx) -> &'static str {
         match self.next_page_token.is_empty() {
-            true if cx.has_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
+            true if cx.has_non_empty_param("page") => cx.t("더 이상 없습니다.", "There are no more."),
             true => cx.t("조건에 맞는 트리거가 없습니다.", "No trigger matches."),
             false => cx.t(
                 "아직 찾지 못했습니다. 다음 페이지에서 계속 찾습니다.",

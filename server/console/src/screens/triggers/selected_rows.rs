@@ -25,7 +25,7 @@ pub fn row_key(trigger: &Trigger) -> String {
 /// Adds checkboxes to a table, with the actions that apply to any of its triggers. `list` is the name of the table's
 /// screen.
 pub fn make_selectable(cx: &Cx, list: &str, table: Block, triggers: &[Trigger]) -> Block {
-    let actions = TriggerAction::FOR_SELECTED_ROWS
+    let actions = TriggerAction::MULTI_ROW_ACTIONS
         .into_iter()
         .filter(|action| triggers.iter().any(|trigger| action.applies_to(trigger)));
     let buttons: Vec<_> =
@@ -60,7 +60,7 @@ fn back_link(cx: &Cx) -> Link {
 /// Returns the action and the selected rows.
 fn read_selection(cx: &Cx) -> Result<(TriggerAction, Vec<SelectedRow<'_>>), Error> {
     let action =
-        Some(TriggerAction::from_request(cx)?).filter(|action| TriggerAction::FOR_SELECTED_ROWS.contains(action));
+        Some(TriggerAction::from_request(cx)?).filter(|action| TriggerAction::MULTI_ROW_ACTIONS.contains(action));
     let mut rows = Vec::new();
     for key in cx.param_values("id") {
         // The generation 0 would match any trigger.
@@ -95,7 +95,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
                 }
             },
         };
-        left_out.push([trigger_links::id_cell(cx, id), Cell::Text(why)]);
+        left_out.push([trigger_links::linked_id_cell(cx, id), Cell::Text(why)]);
     }
     // The first section has no heading. The tables on this screen have no text for the empty case.
     let mut sections = vec![Section::new("", confirmation(cx, action, &chosen))];
@@ -111,7 +111,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 /// Returns the triggers that an action will change, and the form that applies it.
 fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block> {
     if chosen.is_empty() {
-        let title = match cx.has_param("id") {
+        let title = match cx.has_non_empty_param("id") {
             true => cx.t("변경할 트리거가 없습니다", "There is nothing to change"),
             false => cx.t("먼저 목록에서 트리거를 선택하세요", "First select triggers in the list"),
         };
@@ -122,8 +122,8 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
     }
     let row = |trigger: &Trigger| {
         [
-            trigger_links::id_cell(cx, &trigger.id),
-            trigger_links::state_badge(cx, trigger),
+            trigger_links::linked_id_cell(cx, &trigger.id),
+            trigger_links::detailed_state_badge(cx, trigger),
             Cell::Id(trigger.topic.clone()),
             cx.time_cell(trigger.due),
         ]
@@ -141,7 +141,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
         None => tr!(cx, "{count} {verb}", "{verb} {count}"),
     };
     let form = cx
-        .post_form("selected", &hidden, button)
+        .new_post_form("selected", &hidden, button)
         .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field()));
     let form = Form { back: Some(back_link(cx)), ..if action.is_dangerous() { form.dangerous() } else { form } };
     let caution = chosen.iter().find_map(|trigger| trigger_links::warning_before_action(cx, trigger, action));
@@ -176,13 +176,13 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
             Err(_) => cx.badge(Tone::Bad, "변경되지 않음", "Not changed"),
         };
         let why = result.as_ref().err().map(|error| cx.error_notice(error).title);
-        [trigger_links::id_cell(cx, id), outcome, Cell::Text(why.unwrap_or_default())]
+        [trigger_links::linked_id_cell(cx, id), outcome, Cell::Text(why.unwrap_or_default())]
     };
     let title = cx.t("결과", "Results");
     let headers = ["ID", cx.t("결과", "Result"), cx.t("이유", "Why")];
     let table = Block::table(title, headers, rows.iter().zip(&results).map(row), "");
     let (line, next) = if results.iter().any(|result| result.as_ref().is_err_and(is_outcome_unknown)) {
-        let form = cx.post_form("selected", &[], cx.t("다시 보내기", "Send again"));
+        let form = cx.new_post_form("selected", &[], cx.t("다시 보내기", "Send again"));
         let line = cx.t(
             "일부는 결과를 알 수 없습니다. 같은 요청을 다시 보내도 두 번 적용되지 않습니다.",
             "For some, the outcome is unknown. It is safe to send the same request again.",

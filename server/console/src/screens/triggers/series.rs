@@ -1,7 +1,7 @@
 //! Series (recurring schedules): their list, and the form that pauses or resumes one.
 
 use input::number::format_with_commas;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use node::peers::series_revision::{self, SeriesRevision};
 use proto::series::v1::{ListSeriesRequest, PauseSeriesRequest, ResumeSeriesRequest, Series, SeriesState};
@@ -12,7 +12,7 @@ use crate::view::{Block, Cell, Notice, PAGE_SIZE, Page, ScreenResult, Section, T
 
 pub async fn show(cx: &Cx) -> ScreenResult {
     let request = |page_token, page_size| ListSeriesRequest { page_size, page_token, ..Default::default() };
-    let (series, next) =
+    let (series, next_page_token) =
         cx.read_list((cx.param("page").into(), PAGE_SIZE), request, |page| (page.series, page.next_page_token)).await?;
     let headers = [
         "ID",
@@ -32,7 +32,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
         cx.t("시리즈가 없습니다.", "There are no series."),
     );
     // The links to other pages keep no filter parameters.
-    let blocks = warnings(cx, &series).into_iter().chain([table, pager::navigation_links(cx, &next, &[])]);
+    let blocks = warnings(cx, &series).into_iter().chain([table, pager::navigation_links(cx, &next_page_token, &[])]);
     // The section has no title, so a refresh of the page finds it by an id.
     Ok(cx.auto_refreshing_page(Page::new(title, vec![Section::new("", blocks.collect()).refresh_id("series")])))
 }
@@ -40,7 +40,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
 fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
     let id = series.id.as_str();
     let status = series.status.clone().unwrap_or_default();
-    let change = |text, action| cx.link(text, "series-change", &[("id", id), ("action", action)]);
+    let change = |text, action| cx.link_if_permitted(text, "series-change", &[("id", id), ("action", action)]);
     let (state, action) = match status.state() {
         SeriesState::Active => (cx.badge(Tone::Good, "활성", "Active"), change(cx.t("중지", "Pause"), "pause")),
         SeriesState::Paused => {
@@ -63,7 +63,7 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         .map(|(count, why)| format!("{why} {}", format_with_commas(*count)))
         .collect();
     [
-        cx.id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
+        cx.linked_id_cell(id, "triggers", &[("label", &format!("series={id}"))]),
         state,
         cx.topic_cell(series.trigger.as_ref().map_or("", |template| &template.topic)),
         Cell::Text(format!("{} {}", status.description, series.time_zone)),
@@ -86,7 +86,8 @@ fn warnings(cx: &Cx, all: &[Series]) -> Option<Block> {
 
 async fn current_revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
     let node = cx.node();
-    series_revision::find(node, &cx.namespace, cx.param("id"), Call::with_timeout(node.config().call_timeout)).await
+    series_revision::find(node, &cx.namespace, cx.param("id"), CallContext::with_timeout(node.config().call_timeout))
+        .await
 }
 
 /// The form carries the series' revision as `seen`, so that sending it again does not undo a later change.
@@ -109,7 +110,7 @@ pub async fn pause_or_resume_form(cx: &Cx) -> ScreenResult {
         ),
     };
     let shown_revision = current_revision(cx).await?.map(|revision| revision.number.to_string()).unwrap_or_default();
-    let form = cx.post_form(
+    let form = cx.new_post_form(
         "series-change",
         &[cx.params_named(&["id", "action"]), vec![("seen", &*shown_revision)]].concat(),
         &title,
@@ -122,7 +123,7 @@ pub async fn pause_or_resume(cx: &Cx) -> ScreenResult {
     let wants_pause = cx.param("action") == "pause";
     let undoes_later_change =
         |current: SeriesRevision| current.is_paused != wants_pause && current.number.to_string() != cx.param("seen");
-    if cx.has_param("seen") && current_revision(cx).await?.is_some_and(undoes_later_change) {
+    if cx.has_non_empty_param("seen") && current_revision(cx).await?.is_some_and(undoes_later_change) {
         let text = cx.t(
             "이 화면을 연 뒤에 시리즈가 변경되어 적용하지 않았습니다. 그래도 적용하려면 다시 누르세요.",
             "The series was changed after you opened this form, so nothing was done. Submit again to go ahead.",

@@ -4,7 +4,7 @@ use input::number::format_with_commas;
 use node::error::Error;
 use proto::v1::{GetRequest, GetTopicRequest, ListBacklogRequest, Progress, Trigger, TriggerState};
 
-use super::actions::{TriggerAction, is_caller_owned, owning_record_link};
+use super::actions::{TriggerAction, is_application_trigger, owning_record_link};
 use super::list::labels_text;
 use super::{attempts, trigger_links};
 use crate::context::Cx;
@@ -19,7 +19,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let trigger = get_trigger(cx).await?;
     let mut sections = Vec::new();
     // This section has no title, so it needs an id by which a page refresh can match it.
-    let explanation = |blocks| cx.section_or_error("", blocks).without_frame().refresh_id("why");
+    let explanation = |blocks| cx.section_or_error("", blocks).without_border().refresh_id("why");
     if trigger.blocked.is_some() {
         sections =
             trigger_links::explain_blocking(cx, &trigger).await.unwrap_or_else(|error| vec![explanation(Err(error))]);
@@ -55,8 +55,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     }
     let actions = [TriggerAction::Reschedule]
         .into_iter()
-        .chain(TriggerAction::FOR_SELECTED_ROWS)
-        .map(|action| action.form_link(cx, &trigger));
+        .chain(TriggerAction::MULTI_ROW_ACTIONS)
+        .map(|action| action.form_link_if_applicable(cx, &trigger));
     Ok(cx.auto_refreshing_page(Page::new(&trigger.id, sections).actions(actions)))
 }
 
@@ -64,9 +64,10 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
     // The receipt has the time and the log position of the latest decision about the trigger.
     let receipt = trigger.receipt.clone().unwrap_or_default();
     let campaign = trigger.labels.get("campaign").filter(|name| !name.is_empty());
-    let campaign = campaign.map(|name| cx.id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
-    Block::facts([
-        (cx.t("상태", "State"), trigger_links::state_badge(cx, trigger)),
+    let campaign =
+        campaign.map(|name| cx.linked_id_cell(name, "campaigns", &[("name", name), ("topic", &trigger.topic)]));
+    Block::non_empty_facts([
+        (cx.t("상태", "State"), trigger_links::detailed_state_badge(cx, trigger)),
         (cx.t("토픽", "Topic"), cx.topic_cell(&trigger.topic)),
         (cx.t("캠페인", "Campaign"), campaign.unwrap_or_else(|| Cell::text(""))),
         (cx.t("소속", "Belongs to"), owning_record_link(cx, &trigger.id).map_or_else(|| Cell::text(""), Cell::Link)),
@@ -95,7 +96,7 @@ fn payload_or_output_block(cx: &Cx, trigger: &Trigger, bytes: &[u8]) -> Block {
     };
     let remark = match std::str::from_utf8(bytes) {
         // The trigger belongs to a gift, an order or the server, so its payload may hold personal data.
-        _ if !is_caller_owned(&trigger.id) => cx.t(
+        _ if !is_application_trigger(&trigger.id) => cx.t(
             "선물과 주문의 페이로드는 개인정보가 있어 표시하지 않습니다.",
             "The payloads of gifts and orders are not shown, because they hold personal data.",
         ),
@@ -162,7 +163,7 @@ pub async fn explain_waiting(cx: &Cx, trigger: &Trigger) -> Result<Notice, Error
                 let text = tr!(cx, "초당 {rate}개로 제한되어 있습니다.", "The topic is limited to {rate} a second.");
                 lines.push(NoticeLine::new(
                     text,
-                    cx.link(cx.t("속도 변경", "Change rate"), "rate", &[("topic", topic)]),
+                    cx.link_if_permitted(cx.t("속도 변경", "Change rate"), "rate", &[("topic", topic)]),
                 ));
             }
             if let limit @ 1.. = limits.max_concurrency() {
@@ -181,9 +182,9 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     let trigger = get_trigger(cx).await?;
     let title = action.button_text(cx);
     let back = cx.url("trigger", &[("id", &trigger.id)]);
-    let facts = Block::facts([
+    let facts = Block::non_empty_facts([
         ("ID", Cell::Id(trigger.id.clone())),
-        (cx.t("상태", "State"), trigger_links::state_badge(cx, &trigger)),
+        (cx.t("상태", "State"), trigger_links::detailed_state_badge(cx, &trigger)),
         (cx.t("토픽", "Topic"), Cell::Id(trigger.topic.clone())),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
         (cx.t("최근 오류", "Last error"), Cell::text(&trigger.last_error)),
@@ -203,10 +204,10 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
     ];
     let form = match action {
         TriggerAction::Reschedule => cx
-            .post_form("trigger-change", &hidden_fields, cx.t("다음", "Continue"))
+            .new_post_form("trigger-change", &hidden_fields, cx.t("다음", "Continue"))
             .fields([cx.time_field("due", cx.t("새 시각", "New time"), trigger.due).required()]),
         _ => cx
-            .post_form("trigger-change", &hidden_fields, title)
+            .new_post_form("trigger-change", &hidden_fields, title)
             .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field())),
     };
     let blocks = [facts].into_iter().chain(trigger_links::warning_before_action(cx, &trigger, action)).collect();
@@ -218,13 +219,13 @@ pub async fn change(cx: &Cx) -> ScreenResult {
     let id = cx.required_text("id")?;
     let generation = cx.required_number("generation")?;
     // The confirmation page sends the same form again, with the parameter `confirmed`.
-    if action == TriggerAction::Reschedule && !cx.has_param("confirmed") {
+    if action == TriggerAction::Reschedule && !cx.has_non_empty_param("confirmed") {
         let due = cx.required_time("due")?;
         let mut time = cx.format_long_time(due);
-        if from_proto_time(due).is_some_and(|due| due <= cx.now()) && !cx.has_param("blocked") {
+        if from_proto_time(due).is_some_and(|due| due <= cx.now()) && !cx.has_non_empty_param("blocked") {
             time += cx.t(". 지난 시각이므로 바로 발동됩니다.", ". This time has passed, so it fires at once.");
         }
-        let facts = Block::facts([("ID", Cell::Id(id)), (cx.t("새 시각", "New time"), Cell::Text(time))]);
+        let facts = Block::non_empty_facts([("ID", Cell::Id(id)), (cx.t("새 시각", "New time"), Cell::Text(time))]);
         return Ok(cx.confirmation_page(cx.t("새 시각 확인", "Check the new time"), facts, action.button_text(cx)));
     }
     action.apply(cx, id, generation).await?;

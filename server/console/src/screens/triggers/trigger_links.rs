@@ -26,13 +26,13 @@ pub async fn find_trigger(cx: &Cx, id: &str) -> Result<Option<Trigger>, Error> {
         .and_then(|response| response.trigger))
 }
 
-pub fn id_cell(cx: &Cx, id: &str) -> Cell {
-    cx.id_cell(id, "trigger", &[("id", id)])
+pub fn linked_id_cell(cx: &Cx, id: &str) -> Cell {
+    cx.linked_id_cell(id, "trigger", &[("id", id)])
 }
 
 /// Returns the state badge of a trigger. Blocked triggers have their own badge, and so do dead letters that were
 /// dropped or that block others.
-pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
+pub fn detailed_state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
     match trigger.blocked {
         Some(_) => cx.badge(Tone::Warning, "차단됨", "Blocked"),
         None if trigger.dropped => cx.badge(Tone::Muted, "폐기됨", "Dropped"),
@@ -44,7 +44,7 @@ pub fn state_badge(cx: &Cx, trigger: &Trigger) -> Cell {
 /// Returns the button that closes a parent to further children, if it is still open.
 pub fn close_parent_link(cx: &Cx, trigger: &Trigger) -> Option<Link> {
     TriggerAction::CloseChildren
-        .form_link(cx, trigger)
+        .form_link_if_applicable(cx, trigger)
         .map(|link| Link { text: cx.t("마감", "Close").into(), ..link })
 }
 
@@ -66,7 +66,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
             true => cx.t("선행 트리거", "Dependency"),
             false => cx.t("동시 실행 키 사용 중", "Holds the concurrency key"),
         };
-        Some([id_cell(cx, id), Cell::text(kind), state_badge(cx, other)])
+        Some([linked_id_cell(cx, id), Cell::text(kind), detailed_state_badge(cx, other)])
     };
     let rows: Vec<_> = obstacles(trigger).filter_map(row).collect();
     let truncated_at = chain.last().filter(|_| !is_complete).map(|last| last.id.clone());
@@ -75,7 +75,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
     // The causes that need an operator come first.
     chain.sort_by_key(|linked| (linked.state() != TriggerState::DeadLettered, !is_open_parent(linked)));
     let open_link = |id: &str| {
-        let link = cx.link(cx.t("열기", "Open"), "trigger", &[("id", id)]).filter(|_| id != trigger.id);
+        let link = cx.link_if_permitted(cx.t("열기", "Open"), "trigger", &[("id", id)]).filter(|_| id != trigger.id);
         // Screen readers add the `subject` to the text of the hyperlink.
         link.map(|link| Link { subject: id.to_owned(), ..link })
     };
@@ -100,7 +100,7 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
         Some(_) => Notice::new(Tone::Bad, cx.t("데드 레터 때문에 차단되었습니다", "A dead letter blocks it"), lines),
         None => Notice::new(Tone::Info, cx.t("다른 트리거를 기다리고 있습니다", "It waits for other triggers"), lines),
     };
-    let mut sections = vec![Section::new("", vec![notice.into()]).without_frame().refresh_id("why")];
+    let mut sections = vec![Section::new("", vec![notice.into()]).without_border().refresh_id("why")];
     if !rows.is_empty() {
         let title = cx.t("기다리는 대상", "Waits for");
         let headers = ["ID", cx.t("관계", "Link"), cx.t("상태", "State")];
@@ -170,7 +170,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
     let mut sections = Vec::new();
     if let Some(counts) = trigger.child_counts {
         let label = format!("parent={}", trigger.id);
-        let list = |state| cx.link("", "triggers", &[("label", &label), ("state", state)]);
+        let list = |state| cx.link_if_permitted("", "triggers", &[("label", &label), ("state", state)]);
         // Children that have ended no longer have the label, so no list has them.
         let figures = [
             (cx.t("전체", "Total"), counts.total, None),
@@ -188,12 +188,12 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
         sections.push(section.note(note).actions([close_parent_link(cx, trigger)]));
     }
     let mut facts = Vec::new();
-    facts.extend(trigger.depends_on.iter().map(|id| (cx.t("선행 트리거", "Depends on"), id_cell(cx, id))));
+    facts.extend(trigger.depends_on.iter().map(|id| (cx.t("선행 트리거", "Depends on"), linked_id_cell(cx, id))));
     if trigger.ignore_failed_dependencies {
         facts.push((cx.t("선행 트리거 실패 시", "If one fails"), Cell::text(cx.t("그래도 실행", "It runs anyway"))));
     }
     if !trigger.parent.is_empty() {
-        facts.push((cx.t("부모", "Parent"), id_cell(cx, &trigger.parent)));
+        facts.push((cx.t("부모", "Parent"), linked_id_cell(cx, &trigger.parent)));
     }
     if trigger.children.is_some_and(|children| children.wait_for_dead_letters) {
         let text = cx.t("다시 실행하거나 폐기할 때까지 대기", "It waits for a requeue or a drop");
@@ -206,7 +206,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
             if concurrency.strict { cx.t(", 데드 레터도 포함", ", including dead letters") } else { "" };
         facts.push((
             cx.t("동시 실행 키", "Concurrency key"),
-            cx.id_cell(&concurrency.key, "triggers", &[("label", &label)]),
+            cx.linked_id_cell(&concurrency.key, "triggers", &[("label", &label)]),
         ));
         facts.push((
             cx.t("한도", "Limit"),
@@ -214,7 +214,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
         ));
     }
     if !facts.is_empty() {
-        sections.push(Section::new(cx.t("연결", "Links"), vec![Block::facts(facts)]));
+        sections.push(Section::new(cx.t("연결", "Links"), vec![Block::non_empty_facts(facts)]));
     }
     sections
 }

@@ -9,7 +9,7 @@ use crate::wire::status;
 
 /// The size limit of a request on the stream, and of one part of a response. It keeps a large message from delaying the
 /// other calls on the stream.
-pub const PART_BYTES_MAX: usize = 16 << 10;
+pub const STREAM_CHUNK_BYTES_MAX: usize = 16 << 10;
 
 /// The most calls in flight on one stream.
 pub const CALLS_IN_FLIGHT_MAX: usize = 16_384;
@@ -69,8 +69,9 @@ impl ForwardedReply {
     }
 
     /// Removes and returns the first part of the response, unless the rest fits into one part.
-    pub fn split_part(&mut self) -> Option<ForwardedReply> {
-        let response: Bytes = (self.response.len() > PART_BYTES_MAX).then(|| self.response.split_to(PART_BYTES_MAX))?;
+    pub fn split_off_first_part(&mut self) -> Option<ForwardedReply> {
+        let response: Bytes =
+            (self.response.len() > STREAM_CHUNK_BYTES_MAX).then(|| self.response.split_to(STREAM_CHUNK_BYTES_MAX))?;
         Some(ForwardedReply { id: self.id, response, has_more: true, ..ForwardedReply::default() })
     }
 }

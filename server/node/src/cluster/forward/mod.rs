@@ -87,7 +87,7 @@ impl Forwarder {
         let connector = tower::service_fn(move |_| connect(tls.clone(), raft.members(), address.clone()));
         let channel = Endpoint::from_shared(format!("http://{endpoint}"))
             .map_err(|error| Error::Internal(format!("invalid node address {endpoint:?}: {error}")))?
-            .connect_timeout(timeouts::CONNECT)
+            .connect_timeout(timeouts::CONNECT_TIMEOUT)
             .http2_keep_alive_interval(timeouts::PING_INTERVAL)
             .keep_alive_timeout(timeouts::PING_TIMEOUT)
             .connect_with_connector_lazy(connector);
@@ -127,7 +127,7 @@ async fn connect(
 ) -> io::Result<TokioIo<Box<dyn Connection>>> {
     let mut failure = io::Error::other(format!("no member has the address {address}"));
     for member in members {
-        if member.endpoint == address {
+        if member.client_endpoint == address {
             match tls.connect(member.node, &address).await {
                 Ok(stream) => return Ok(TokioIo::new(stream)),
                 Err(error) => failure = error,
@@ -142,7 +142,7 @@ pub fn is_forwarded(metadata: &MetadataMap) -> bool {
 }
 
 /// Builds a forwarded request without a timeout, for a stream.
-pub fn forwarded_stream<T>(messages: T) -> Request<T> {
+pub fn forwarded_stream_request<T>(messages: T) -> Request<T> {
     crate::metrics::increment(crate::metrics::FORWARDED_CALLS);
     mark_as_forwarded(messages)
 }
@@ -208,7 +208,7 @@ fn parse_timeout(text: &str) -> Option<Duration> {
 
 /// Makes a unary call with an encoded request, and returns the encoded response. The request is built and sent a second
 /// time if its connection was closing, and did not take it.
-pub(crate) async fn send_with_retry(
+pub(crate) async fn send_retrying_if_unsent(
     channel: PeerChannel,
     path: &'static str,
     request: impl Fn() -> Request<Bytes>,
@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_forwarded_call_is_marked() {
-        let request = forwarded_stream(());
+        let request = forwarded_stream_request(());
         assert!(is_forwarded(request.metadata()));
         assert!(!is_forwarded(&MetadataMap::new()));
     }

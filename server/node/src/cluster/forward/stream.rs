@@ -14,7 +14,7 @@ use prost::Message;
 use tokio::sync::{Notify, oneshot};
 use tonic::Status;
 
-use super::messages::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply, PART_BYTES_MAX};
+use super::messages::{CALLS_IN_FLIGHT_MAX, ForwardedCall, ForwardedReply, STREAM_CHUNK_BYTES_MAX};
 use super::{BytesCodec, PeerChannel, RESPONSE_BYTES_MAX, error_from_status, mark_as_forwarded, no_response_error};
 use crate::error::Error;
 use crate::ports::FORWARD_PATH;
@@ -85,7 +85,7 @@ impl CallStream {
     ///
     /// Returns `None` if the other node has not started the call and never will: the request is too large, or the
     /// stream is full or closing. The caller may then send it in another way.
-    pub async fn call(&self, mut item: ForwardedCall) -> Option<Result<Bytes, Error>> {
+    pub async fn try_call(&self, mut item: ForwardedCall) -> Option<Result<Bytes, Error>> {
         let timeout: Duration = Duration::from_micros(item.timeout_us);
         let (caller, outcome) = oneshot::channel::<CallOutcome>();
         let _cancel_on_drop: CancelOnDrop<'_> = {
@@ -93,7 +93,7 @@ impl CallStream {
             if state.phase != StreamPhase::Open
                 || state.waiting_callers.len() >= CALLS_IN_FLIGHT_MAX
                 // Only responses can be split into chunks.
-                || item.request.len() > PART_BYTES_MAX
+                || item.request.len() > STREAM_CHUNK_BYTES_MAX
             {
                 return None;
             }
@@ -236,7 +236,7 @@ mod tests {
 
     /// Queues a call.
     fn begin(stream: &CallStream) -> BoxFuture<'_, CallOutcome> {
-        let mut call = tokio::task::unconstrained(stream.call(item())).boxed();
+        let mut call = tokio::task::unconstrained(stream.try_call(item())).boxed();
         assert!((&mut call).now_or_never().is_none());
         call
     }
@@ -257,16 +257,16 @@ mod tests {
         let small = begin(&stream);
         let rejected = begin(&stream);
         assert_eq!(send(&stream), [(1, false), (2, false), (3, false)]);
-        let response: Bytes = (0..2 * PART_BYTES_MAX + 1).map(|place| (place % 251) as u8).collect();
+        let response: Bytes = (0..2 * STREAM_CHUNK_BYTES_MAX + 1).map(|place| (place % 251) as u8).collect();
         let mut rest = ForwardedReply::new(1, Ok(response.clone()));
-        stream.receive(rest.split_part().expect("large")).expect("valid");
+        stream.receive(rest.split_off_first_part().expect("large")).expect("valid");
         stream.receive(ForwardedReply::new(3, Err(Error::ShuttingDown.into()))).expect("valid");
         stream.receive(ForwardedReply::new(2, Ok("small".into()))).expect("valid");
         assert_eq!(small.await.expect("started").expect("answered"), "small");
         assert!(Reason::ShuttingDown.matches(&rejected.await.expect("started").expect_err("rejected")));
         assert!((&mut large).now_or_never().is_none());
-        stream.receive(rest.split_part().expect("large")).expect("valid");
-        assert_eq!(rest.split_part(), None);
+        stream.receive(rest.split_off_first_part().expect("large")).expect("valid");
+        assert_eq!(rest.split_off_first_part(), None);
         stream.receive(rest).expect("valid");
         assert_eq!(large.await.expect("started").expect("answered"), response);
     }
@@ -293,7 +293,7 @@ mod tests {
         send(&stream);
         let unsent = begin(&stream);
         stream.receive(ForwardedReply { id: 1, is_closing: true, ..ForwardedReply::default() }).expect("valid");
-        assert!(ignored.await.is_none() && unsent.await.is_none() && stream.call(item()).await.is_none());
+        assert!(ignored.await.is_none() && unsent.await.is_none() && stream.try_call(item()).await.is_none());
         assert_eq!(send(&stream), []);
         stream.receive(ForwardedReply::new(1, Ok(Bytes::new()))).expect("valid");
         assert!(matches!(started.await, Some(Ok(_))));
@@ -309,8 +309,13 @@ mod tests {
     #[tokio::test]
     async fn the_size_and_the_number_of_calls_are_limited() {
         let stream = open();
-        assert!(stream.call(ForwardedCall { request: vec![0; PART_BYTES_MAX + 1].into(), ..item() }).await.is_none());
+        assert!(
+            stream
+                .try_call(ForwardedCall { request: vec![0; STREAM_CHUNK_BYTES_MAX + 1].into(), ..item() })
+                .await
+                .is_none()
+        );
         let _calls: Vec<_> = (0..CALLS_IN_FLIGHT_MAX).map(|_| begin(&stream)).collect();
-        assert!(stream.call(item()).await.is_none());
+        assert!(stream.try_call(item()).await.is_none());
     }
 }

@@ -52,7 +52,7 @@ pub struct HealthReport {
     #[prost(string, tag = "9")]
     pub zone: String,
     #[prost(message, optional, tag = "10")]
-    pub replica_count: Option<ReplicaCount>,
+    pub replication_factor: Option<ReplicationFactor>,
     /// The snapshots that it is sending to new replicas, as a leader.
     #[prost(message, repeated, tag = "75")]
     pub snapshot_copies: Vec<proto::admin::v1::ReplicaCopy>,
@@ -99,7 +99,8 @@ pub struct ReplicaReport {
     pub voters: Vec<u64>,
     #[prost(uint64, repeated, tag = "8")]
     pub learners: Vec<u64>,
-    /// The entries that this replica has yet to apply, while it is catching up. See [`raft::Group::entries_behind`].
+    /// The entries that this replica has yet to apply, while it is catching up. See
+    /// [`raft::Group::entries_behind_if_catching_up`].
     #[prost(uint64, optional, tag = "65")]
     pub entries_behind: Option<u64>,
 }
@@ -126,7 +127,7 @@ pub struct WarningReport {
 /// The number of replicas that each partition should have, with `term` and `sequence` as the version of that setting.
 /// Ordered from older to newer.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
-pub struct ReplicaCount {
+pub struct ReplicationFactor {
     /// The term of partition 0 in which it was set, or 0 for the count of the bootstrap.
     #[prost(uint64, tag = "1")]
     pub term: u64,
@@ -155,25 +156,25 @@ pub struct BootstrapOptions {
 #[derive(Clone, PartialEq, Message)]
 pub struct QuotaReport {
     #[prost(message, repeated, tag = "1")]
-    pub namespaces: Vec<NamespaceUse>,
+    pub namespaces: Vec<NamespaceQuotaUse>,
 }
 
 /// The schedules that a node has admitted under a namespace's quota of `schedules_per_second`.
 #[derive(Clone, PartialEq, Message)]
-pub struct NamespaceUse {
+pub struct NamespaceQuotaUse {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(uint32, tag = "2")]
     pub schedules_per_second: u32,
     #[prost(uint64, tag = "3")]
-    pub count: u64,
+    pub admitted_count: u64,
 }
 
 /// Partitions' reports about their shares of topics' limits, for the leader of partition 0.
 #[derive(Message)]
 pub struct ShareReportBatch {
     #[prost(message, repeated, tag = "1")]
-    pub reports: Vec<shares::Report>,
+    pub reports: Vec<shares::ShareReport>,
     /// The term of partition 0 that the sender knows. It does not repeat the reports in that term.
     #[prost(uint64, tag = "2")]
     pub term: u64,
@@ -181,9 +182,9 @@ pub struct ShareReportBatch {
 
 /// The shares of topics' limits that the leader of partition 0 assigns to partitions.
 #[derive(Message)]
-pub struct AssignmentBatch {
+pub struct ShareAssignmentBatch {
     #[prost(message, repeated, tag = "1")]
-    pub assignments: Vec<shares::Assignment>,
+    pub assignments: Vec<shares::ShareAssignment>,
 }
 
 /// An operator's choice of the leader of one partition, with its version. Ordered from older to newer.
@@ -253,16 +254,16 @@ impl WireFormat for ClockReport {
 }
 
 /// The feature level of a build, in four bytes.
-pub struct BuildLevel(pub u32);
+pub struct MaxSupportedLevel(pub u32);
 
-impl WireFormat for BuildLevel {
+impl WireFormat for MaxSupportedLevel {
     fn to_bytes(&self) -> Vec<u8> {
         self.0.to_be_bytes().into()
     }
 
     fn from_bytes(bytes: &[u8]) -> Result<Self, String> {
         let level = bytes.try_into().map(u32::from_be_bytes);
-        level.map(BuildLevel).map_err(|_| format!("a feature level of {} bytes", bytes.len()))
+        level.map(MaxSupportedLevel).map_err(|_| format!("a feature level of {} bytes", bytes.len()))
     }
 }
 
@@ -320,7 +321,7 @@ mod tests {
             gift_key_alarms: vec!["g".into()],
             node: 4,
             zone: "z".into(),
-            replica_count: Some(ReplicaCount { term: 1, sequence: 2, replicas: 3 }),
+            replication_factor: Some(ReplicationFactor { term: 1, sequence: 2, replicas: 3 }),
             ..HealthReport::default()
         };
         let bytes = b"\x0a\x01a\x12\x17\x08\x01\x10\x01\x18\x01\x22\x04\x08\x02\x10\x09\x2a\x01c\

@@ -15,27 +15,27 @@ use scheduler::command::{SetNamespace, SetTopic};
 use crate::replica::machine::PartitionMachine;
 pub use messages::*;
 
-pub(crate) const CLOCK: Opcode<(), ClockReport> = opcode(b'c');
-pub(crate) const WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
+pub(crate) const GET_CLOCK: Opcode<(), ClockReport> = opcode(b'c');
+pub(crate) const GET_WARNINGS: Opcode<(), WarningReport> = opcode(b'h');
 /// Requests the feature level of the node's build. Every release answers it, and every connection begins with it.
-pub(crate) const FEATURE_LEVEL: Opcode<(), BuildLevel> = opcode(b'l');
+pub(crate) const GET_FEATURE_LEVEL: Opcode<(), MaxSupportedLevel> = opcode(b'l');
 /// Requests the node's last applied index of each partition.
-pub(crate) const APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
+pub(crate) const GET_APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
 /// The one exception to the closed list: this probe must measure the connection of the heartbeats.
 pub(crate) const FITNESS_PROBE: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
-pub const HEALTH: Opcode<(), HealthReport> = opcode(b's');
-pub const BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
+pub const GET_HEALTH: Opcode<(), HealthReport> = opcode(b's');
+pub const GET_BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.
 pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
 pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opcode(b'n');
 pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
 /// Sends the pins: the leaders that operators have chosen for partitions.
 pub(crate) const LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
-pub(crate) const REPLICA_COUNT: Opcode<ReplicaCount, ()> = opcode(b'R');
+pub(crate) const REPLICA_COUNT: Opcode<ReplicationFactor, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.
 pub(crate) const SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');
 /// Changes to shares of limits, for the leaders of their partitions.
-pub(crate) const SHARE_ASSIGNMENTS: Opcode<AssignmentBatch, ()> = opcode(b'o');
+pub(crate) const SHARE_ASSIGNMENTS: Opcode<ShareAssignmentBatch, ()> = opcode(b'o');
 
 type Raft = raft::Node<PartitionMachine>;
 

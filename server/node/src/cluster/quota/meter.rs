@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::error::ExceededQuota;
 
 /// How often a node reports its admitted triggers to the other nodes.
-pub(super) const REPORT_EVERY: Duration = Duration::from_millis(800);
+pub(super) const USAGE_REPORT_INTERVAL: Duration = Duration::from_millis(800);
 /// The number of report periods over which the rate is measured.
 const PERIODS: usize = 5;
 
@@ -73,8 +73,8 @@ impl QuotaMeter {
     }
 
     /// Returns the average rate of all nodes over the last periods.
-    pub fn schedules_per_second(&self) -> u32 {
-        let seconds = REPORT_EVERY.as_secs_f64() * PERIODS as f64;
+    pub fn measured_schedules_per_second(&self) -> u32 {
+        let seconds = USAGE_REPORT_INTERVAL.as_secs_f64() * PERIODS as f64;
         (self.earlier_period_tokens.iter().sum::<u64>() as f64 / seconds).ceil() as u32
     }
 

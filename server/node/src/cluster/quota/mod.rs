@@ -24,17 +24,17 @@ use scheduler::store::{Read, StoreError};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::protocol::{self, NamespaceUse, QuotaReport};
+use super::protocol::{self, NamespaceQuotaUse, QuotaReport};
 use super::queries::QueryRouter;
 use crate::error::{Error, ExceededQuota};
 use crate::partition::{Partition, Replica};
 use crate::replica::machine::PartitionMachine;
 use crate::time::clock::Clock;
-use meter::{QuotaMeter, REPORT_EVERY};
+use meter::{QuotaMeter, USAGE_REPORT_INTERVAL};
 use pending::PendingCounts;
 
-pub(crate) use pending::LeaderUsageQuery;
 pub use pending::PendingCountQuery;
+pub(crate) use pending::PendingQuotaUsageQuery;
 
 /// How long a call at the limit waits to learn whether the calls before it leave room.
 const UNDECIDED_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -82,9 +82,9 @@ pub(crate) struct QuotaCheck<'a> {
 impl Quotas {
     /// Returns a namespace's schedules per second on all nodes, over the last four seconds. It is 0 without a rate
     /// quota.
-    pub fn schedules_per_second(&self, namespace: &str) -> u32 {
+    pub fn measured_schedules_per_second(&self, namespace: &str) -> u32 {
         let usage = self.0.lock().get(namespace).cloned();
-        usage.map_or(0, |usage| usage.meter.lock().schedules_per_second())
+        usage.map_or(0, |usage| usage.meter.lock().measured_schedules_per_second())
     }
 
     /// Applies the report of another node.
@@ -92,7 +92,7 @@ impl Quotas {
         for remote_use in report.namespaces {
             self.usage(&remote_use.namespace).meter.lock().record_remote_use(
                 remote_use.schedules_per_second,
-                remote_use.count,
+                remote_use.admitted_count,
                 now,
             );
         }
@@ -103,7 +103,11 @@ impl Quotas {
         for (namespace, usage) in self.0.lock().iter() {
             let (schedules_per_second, count) = usage.meter.lock().end_period();
             if count > 0 {
-                report.namespaces.push(NamespaceUse { namespace: namespace.clone(), schedules_per_second, count });
+                report.namespaces.push(NamespaceQuotaUse {
+                    namespace: namespace.clone(),
+                    schedules_per_second,
+                    admitted_count: count,
+                });
             }
         }
         report
@@ -128,7 +132,7 @@ impl QuotaCheck<'_> {
             return Ok(QuotaReservation::default());
         }
         let usage = self.quotas.usage(self.namespace);
-        let mut count = self.partition.point_read_local(count_new)?;
+        let mut count = self.partition.small_read_local(count_new)?;
         let mut wait_queue_guard = None;
         let arrived_at = Instant::now();
         let deadline = arrived_at + UNDECIDED_WAIT_MAX;
@@ -148,7 +152,9 @@ impl QuotaCheck<'_> {
                         Err(exceeded) => exceeded,
                     }
                 }
-                Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.is_exact_since(arrived_at)) => exceeded,
+                Err(exceeded) if counts.as_ref().is_some_and(|counts| counts.were_leaders_asked_since(arrived_at)) => {
+                    exceeded
+                }
                 // The counts may be stale, so refresh them before rejecting the call.
                 Err(_) => {
                     self.recent_counts(&usage, arrived_at, count).await?;
@@ -158,10 +164,10 @@ impl QuotaCheck<'_> {
             let may_wait = matches!(exceeded, ExceededQuota::PendingOrInFlight { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let recounted = if may_wait {
-                self.partition.point_read_local(count_new)?
+                self.partition.small_read_local(count_new)?
             } else {
                 wait_queue_guard = None;
-                self.partition.point_read_linearizable(count_new).await?
+                self.partition.small_read_linearizable(count_new).await?
             };
             if recounted < count {
                 count = recounted;
@@ -190,7 +196,11 @@ impl QuotaCheck<'_> {
         let mut meter = usage.meter.lock();
         let reserved_earlier = meter.reserved_triggers();
         if let Some(counts) = counts {
-            self.check_fits(self.pending_triggers(counts), counts.reserved_by_lower_nodes + reserved_earlier, count)?;
+            self.check_fits(
+                self.pending_triggers(counts),
+                counts.reserved_by_lower_node_ids + reserved_earlier,
+                count,
+            )?;
         }
         meter.reserve(count);
         Ok((QuotaReservation(Some((usage.clone(), count))), reserved_earlier))
@@ -216,10 +226,10 @@ impl QuotaCheck<'_> {
                 let meter = usage.meter.lock();
                 (
                     self.pending_triggers(&counts),
-                    counts.reserved_by_lower_nodes + reserved_earlier.min(meter.reserved_triggers() - count),
+                    counts.reserved_by_lower_node_ids + reserved_earlier.min(meter.reserved_triggers() - count),
                 )
             };
-            let fits = self.check_fits(pending, reserved_with_priority + counts.reserved_by_higher_nodes, count);
+            let fits = self.check_fits(pending, reserved_with_priority + counts.reserved_by_higher_node_ids, count);
             if fits.is_ok()
                 || self.check_fits(pending, reserved_with_priority, count).is_err()
                 || Instant::now() >= deadline
@@ -240,7 +250,7 @@ impl QuotaCheck<'_> {
         loop {
             let latest = usage.pending_counts.lock().clone();
             let used = latest.as_deref().map_or(0, |counts| {
-                self.pending_triggers(counts) + counts.reserved_by_lower_nodes + counts.reserved_by_higher_nodes
+                self.pending_triggers(counts) + counts.reserved_by_lower_node_ids + counts.reserved_by_higher_node_ids
             });
             let headroom =
                 self.settings.pending_max.saturating_sub(used + usage.meter.lock().reserved_triggers() + count);
@@ -282,13 +292,13 @@ impl Drop for QuotaReservation {
 /// rate quota.
 pub async fn send_reports(quotas: Quotas, raft: raft::Node<PartitionMachine>) {
     loop {
-        tokio::time::sleep(REPORT_EVERY).await;
+        tokio::time::sleep(USAGE_REPORT_INTERVAL).await;
         let report = quotas.take_report();
         if report.namespaces.is_empty() {
             continue;
         }
         let raft = raft.clone();
         // A node that misses a report exceeds the quota once, by the amount in that report.
-        tokio::spawn(async move { protocol::QUOTA_USE.ask_others(&raft, &report, REPORT_EVERY * 2).await });
+        tokio::spawn(async move { protocol::QUOTA_USE.ask_others(&raft, &report, USAGE_REPORT_INTERVAL * 2).await });
     }
 }

@@ -57,7 +57,7 @@ impl Query for PendingCountQuery {
 
 /// Asks a node for its use of a namespace's `pending_max`.
 #[derive(prost::Message)]
-pub(crate) struct LeaderUsageQuery {
+pub(crate) struct PendingQuotaUsageQuery {
     #[prost(string, tag = "1")]
     namespace: String,
 }
@@ -71,7 +71,7 @@ pub(crate) struct LeaderUsage {
     reserved_triggers: u64,
 }
 
-impl NodeQuery for LeaderUsageQuery {
+impl NodeQuery for PendingQuotaUsageQuery {
     const NAME: &'static str = "quota.leader";
     type Response = LeaderUsage;
     type State = (Quotas, Vec<Partition>);
@@ -95,9 +95,9 @@ pub(super) struct PendingCounts {
     /// Whether the other leaders were asked.
     is_exact: bool,
     /// The reservations of the nodes with lower ids than this one. They have priority over this node's.
-    pub reserved_by_lower_nodes: u64,
+    pub reserved_by_lower_node_ids: u64,
     /// The reservations of the nodes with higher ids.
-    pub reserved_by_higher_nodes: u64,
+    pub reserved_by_higher_node_ids: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -139,7 +139,7 @@ impl PendingCounts {
         let mut by_partition = Vec::new();
         for partition in partitions {
             let reported = reported.get(&partition.number()).copied();
-            let is_from_local_replica = reported.is_none() && partition.complete_replica().is_some();
+            let is_from_local_replica = reported.is_none() && partition.usable_replica().is_some();
             let previous_count = previous.map(|previous| previous.by_partition[partition.number() as usize].pending);
             // A replica that has halted here still has its last count.
             let last_known = previous_count.or_else(|| partition.pending_trigger_count(namespace));
@@ -147,7 +147,9 @@ impl PendingCounts {
             by_partition.push(async move {
                 let pending = match (reported, last_known) {
                     (Some(reported), _) => reported,
-                    (None, Some(last_known)) if !is_from_local_replica && !partition.has_leader() => last_known,
+                    (None, Some(last_known)) if !is_from_local_replica && !partition.has_confirmed_leader() => {
+                        last_known
+                    }
                     _ => queries
                         .query_partition(partition, query, time_left)
                         .await
@@ -157,11 +159,17 @@ impl PendingCounts {
             });
         }
         let by_partition = futures::future::try_join_all(by_partition).await?;
-        Ok(PendingCounts { started_at, by_partition, is_exact, reserved_by_lower_nodes, reserved_by_higher_nodes })
+        Ok(PendingCounts {
+            started_at,
+            by_partition,
+            is_exact,
+            reserved_by_lower_node_ids: reserved_by_lower_nodes,
+            reserved_by_higher_node_ids: reserved_by_higher_nodes,
+        })
     }
 
     /// Returns whether the other leaders were asked after `since`.
-    pub fn is_exact_since(&self, since: Instant) -> bool {
+    pub fn were_leaders_asked_since(&self, since: Instant) -> bool {
         self.is_exact && self.started_at >= since
     }
 
@@ -169,7 +177,7 @@ impl PendingCounts {
     /// `headroom` is the number of triggers that the quota allows beyond those reservations.
     pub fn are_recent_enough(&self, since: Instant, headroom: u64) -> bool {
         if headroom < NEAR_LIMIT_HEADROOM {
-            return self.is_exact_since(since);
+            return self.were_leaders_asked_since(since);
         }
         let age_max =
             if self.are_all_local() { COUNTS_AGE_MAX } else { Duration::from_millis(headroom / ASSUMED_GROWTH_PER_MS) };
@@ -197,12 +205,16 @@ impl PendingCounts {
 /// Returns the usage of each other node that leads a partition. Leaves out a node that does not respond, or whose
 /// release lacks the query.
 async fn ask_leaders(check: &QuotaCheck<'_>) -> Vec<(u64, LeaderUsage)> {
-    let mut leaders: BTreeSet<u64> =
-        check.partitions.iter().filter(|partition| partition.has_leader()).filter_map(Partition::leader).collect();
+    let mut leaders: BTreeSet<u64> = check
+        .partitions
+        .iter()
+        .filter(|partition| partition.has_confirmed_leader())
+        .filter_map(Partition::leader)
+        .collect();
     leaders.remove(&check.own_node_id);
     let mut answers = Vec::new();
     for leader in leaders {
-        let query = LeaderUsageQuery { namespace: check.namespace.to_owned() };
+        let query = PendingQuotaUsageQuery { namespace: check.namespace.to_owned() };
         // A node query always names a partition, which this one ignores.
         let answer = timeout(QUERY_TIMEOUT, check.queries.query_node(leader, check.partition, query));
         answers.push(async move { Some((leader, answer.await.ok()?.ok()?)) });

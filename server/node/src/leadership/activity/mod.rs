@@ -18,7 +18,7 @@ use scheduler::dispatcher::{MinuteActivity, Topic};
 use scheduler::time::{Delay, Timestamp};
 
 use super::canary;
-pub use summary::{ActivitySummary, ExecutorSpeed, RecentActivity};
+pub use summary::{ExecutorSpeed, NodeActivitySummary, RecentActivity};
 
 /// How long every minute is kept, with its errors.
 pub const RETENTION: Delay = Delay::from_secs(6 * 3_600);
@@ -66,7 +66,7 @@ impl ActivityHistory {
 
     /// Adds a partition's sample of the triggers that are due and not dispatched.
     pub fn record_backlog_sample(&self, namespace: &str, topic: &str, now: Timestamp, count: u64) {
-        let mut minute = MinuteActivity::at(now);
+        let mut minute = MinuteActivity::empty_at(now);
         // The list has one item per sample interval of the minute. Zeros move this sample to its index.
         minute.backlog_samples =
             vec![0; (now.as_millis() % MinuteActivity::MINUTE_MS / BACKLOG_SAMPLE_INTERVAL_MS) as usize];
@@ -80,11 +80,16 @@ impl ActivityHistory {
         }
         let mut topics = self.topics.lock();
         let stored = &mut topics.entry((namespace, topic)).or_default().minutes;
-        minutes.into_iter().for_each(|minute| insert_minute(stored, minute));
+        minutes.into_iter().for_each(|minute| insert_or_merge_minute(stored, minute));
     }
 
     /// Returns the time from which a topic's minutes are complete, and those minutes.
-    pub fn complete_minutes(&self, namespace: &str, topic: &str, now: Timestamp) -> (Timestamp, Vec<MinuteActivity>) {
+    pub fn minutes_without_gaps(
+        &self,
+        namespace: &str,
+        topic: &str,
+        now: Timestamp,
+    ) -> (Timestamp, Vec<MinuteActivity>) {
         let topics = self.topics.lock();
         let history = topics.get(&(namespace.into(), topic.into()));
         let from_ms = first_minute_within(now, RETENTION).max(history.map_or(0, |history| history.complete_from_ms));
@@ -99,11 +104,11 @@ impl ActivityHistory {
     }
 
     /// Returns a summary of each topic in the wanted namespaces.
-    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<ActivitySummary> {
+    pub fn summaries(&self, is_wanted: impl Fn(&str) -> bool) -> Vec<NodeActivitySummary> {
         let topics = self.topics.lock();
         let wanted = topics.iter().filter(|((namespace, _), _)| is_wanted(namespace));
         wanted
-            .map(|((namespace, topic), history)| ActivitySummary::from_minutes(namespace, topic, &history.minutes))
+            .map(|((namespace, topic), history)| NodeActivitySummary::from_minutes(namespace, topic, &history.minutes))
             .collect()
     }
 
@@ -160,7 +165,7 @@ impl TopicHistory {
 }
 
 /// Adds a minute to a list that is in order.
-pub fn insert_minute(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) {
+pub fn insert_or_merge_minute(minutes: &mut Vec<MinuteActivity>, minute: MinuteActivity) {
     match minutes.binary_search_by_key(&minute.start_ms, |stored| stored.start_ms) {
         Ok(index) => minutes[index].add(minute),
         Err(index) => minutes.insert(index, minute),

@@ -57,7 +57,7 @@ pub struct ExecutorSpeed {
 
 /// One node's part of a [`RecentActivity`]. Nodes exchange it.
 #[derive(Clone, prost::Message)]
-pub struct ActivitySummary {
+pub struct NodeActivitySummary {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(string, tag = "2")]
@@ -78,14 +78,14 @@ pub struct ActivitySummary {
     reference_minutes: Vec<MinuteActivity>,
 }
 
-impl ActivitySummary {
-    pub(super) fn from_minutes(namespace: &str, topic: &str, minutes: &[MinuteActivity]) -> ActivitySummary {
+impl NodeActivitySummary {
+    pub(super) fn from_minutes(namespace: &str, topic: &str, minutes: &[MinuteActivity]) -> NodeActivitySummary {
         let mut summary =
-            ActivitySummary { namespace: namespace.into(), topic: topic.into(), ..ActivitySummary::default() };
+            NodeActivitySummary { namespace: namespace.into(), topic: topic.into(), ..NodeActivitySummary::default() };
         for minute in minutes.iter().rev() {
             if summary.ended_attempts < RUN_TIME_ATTEMPTS {
                 summary.ended_attempts += minute.timed_attempts;
-                summary.total_run_ms += minute.run_ms;
+                summary.total_run_ms += minute.total_run_ms;
             }
         }
         for minute in latest_outcomes(minutes) {
@@ -102,23 +102,26 @@ impl ActivitySummary {
     }
 
     /// Adds the summary of another node.
-    pub fn add(&mut self, other: ActivitySummary) {
+    pub fn add(&mut self, other: NodeActivitySummary) {
         self.ended_attempts += other.ended_attempts;
         self.total_run_ms += other.total_run_ms;
         other.errors.into_iter().for_each(|error| error.add_to(&mut self.errors, usize::MAX));
         other
             .reference_minutes
             .into_iter()
-            .for_each(|minute| super::insert_minute(&mut self.reference_minutes, minute));
+            .for_each(|minute| super::insert_or_merge_minute(&mut self.reference_minutes, minute));
     }
 
     pub fn into_recent_activity(self) -> RecentActivity {
         let mut latest = MinuteActivity::default();
         latest_outcomes(&self.reference_minutes).for_each(|minute| latest.add(minute.clone()));
         let is_slower = latest.timed_attempts >= ATTEMPTS_TO_SUPERSEDE
-            && latest.run_ms / latest.timed_attempts > self.total_run_ms / self.ended_attempts.max(1);
-        let (ended_attempts, total_run_ms) =
-            if is_slower { (latest.timed_attempts, latest.run_ms) } else { (self.ended_attempts, self.total_run_ms) };
+            && latest.total_run_ms / latest.timed_attempts > self.total_run_ms / self.ended_attempts.max(1);
+        let (ended_attempts, total_run_ms) = if is_slower {
+            (latest.timed_attempts, latest.total_run_ms)
+        } else {
+            (self.ended_attempts, self.total_run_ms)
+        };
         let error = self.errors.into_iter().max_by_key(|error| (error.count, error.last_ms));
         RecentActivity {
             ended_attempts,
@@ -180,7 +183,10 @@ fn is_saturated(minute: &MinuteActivity) -> bool {
 fn estimate_speed(minutes: &[MinuteActivity], run_ms: f64) -> Option<ExecutorSpeed> {
     let saturated: Vec<&MinuteActivity> = minutes.iter().filter(|minute| is_saturated(minute)).collect();
     // Use only the minutes since the number of handlers last changed, because the speed depends on it.
-    let saturated = saturated.chunk_by(|one, next| one.handlers == next.handlers).next_back().unwrap_or_default();
+    let saturated = saturated
+        .chunk_by(|one, next| one.peak_handler_count == next.peak_handler_count)
+        .next_back()
+        .unwrap_or_default();
     let (before, saturated) = saturated.split_at(saturated.len().saturating_sub(SATURATED_MINUTES));
     let top_speed = measure_speed(saturated, before.last().map_or(0, |minute| minute.last_outcome_ms), run_ms, true)
         .filter(|_| saturated.iter().map(|minute| minute.timed_attempts).sum::<u64>() >= SATURATED_ATTEMPTS_MIN);
@@ -202,8 +208,8 @@ fn measure_speed(
     is_top_speed: bool,
 ) -> Option<ExecutorSpeed> {
     let attempts: u64 = minutes.iter().map(|minute| minute.timed_attempts).sum();
-    let run_ms: u64 = minutes.iter().map(|minute| minute.run_ms).sum();
-    let handler_count = minutes.last()?.handlers;
+    let run_ms: u64 = minutes.iter().map(|minute| minute.total_run_ms).sum();
+    let handler_count = minutes.last()?.peak_handler_count;
     let mut busy_ms = 0;
     for minute in minutes {
         let first_ms = minute.first_dispatch_ms.max(counted_until_ms);

@@ -14,8 +14,11 @@ fn at(ms: u64) -> Timestamp {
 fn burst(nodes: &[ActivityHistory], from_ms: u64, count: u64, (handlers, run_ms): (u64, u64), is_saturated: bool) {
     for number in 0..count {
         let began = from_ms + number / handlers * run_ms + number % handlers * run_ms / handlers;
-        let mut minute =
-            MinuteActivity { completed: 1, handlers: handlers as u32, ..MinuteActivity::at(at(began + run_ms)) };
+        let mut minute = MinuteActivity {
+            completed: 1,
+            peak_handler_count: handlers as u32,
+            ..MinuteActivity::empty_at(at(began + run_ms))
+        };
         minute.count_attempt(T0 + began, T0 + began + run_ms, is_saturated);
         nodes[number as usize % nodes.len()].add("shop".into(), "mail".into(), [minute]);
     }
@@ -23,11 +26,15 @@ fn burst(nodes: &[ActivityHistory], from_ms: u64, count: u64, (handlers, run_ms)
 
 fn fail(history: &ActivityHistory, topic: &str, ms: u64, error: &str) {
     let errors = vec![ErrorCount { error: error.into(), count: 1, ..ErrorCount::default() }];
-    history.add("shop".into(), topic.into(), [MinuteActivity { failed: 1, errors, ..MinuteActivity::at(at(ms)) }]);
+    history.add(
+        "shop".into(),
+        topic.into(),
+        [MinuteActivity { failed: 1, errors, ..MinuteActivity::empty_at(at(ms)) }],
+    );
 }
 
 fn recent(nodes: &[ActivityHistory], ms: u64) -> RecentActivity {
-    let mut sum = ActivitySummary::default();
+    let mut sum = NodeActivitySummary::default();
     for node in nodes {
         node.trim(at(ms));
         node.summaries(|_| true).into_iter().for_each(|summary| sum.add(summary));
@@ -148,7 +155,7 @@ fn busy_topics_share_the_limits_and_leave_room_for_quiet_ones() {
     let now = at(100 * MinuteActivity::MINUTE_MS);
     history.trim_to(now, &HistoryLimits { topics: 11, minutes: 201, errors: 101 });
     let kept = |topic| {
-        let (since, minutes) = history.complete_minutes("shop", topic, now);
+        let (since, minutes) = history.minutes_without_gaps("shop", topic, now);
         (since.max(at(0)), minutes.len(), minutes.iter().map(|minute| minute.errors.len()).sum::<usize>())
     };
     assert_eq!(
@@ -168,7 +175,7 @@ fn only_simultaneous_samples_add_up() {
     }
     nodes
         .iter()
-        .flat_map(|node| node.complete_minutes("shop", "mail", at(HOUR)).1)
-        .for_each(|minute| insert_minute(&mut sum, minute));
+        .flat_map(|node| node.minutes_without_gaps("shop", "mail", at(HOUR)).1)
+        .for_each(|minute| insert_or_merge_minute(&mut sum, minute));
     assert_eq!(sum[0].backlog_samples, [75, 0, 60]);
 }

@@ -1,8 +1,8 @@
 //! Performs the dispatcher's actions: sends messages to executors, and proposes commands.
 
 use leader::driver::Proposal;
-use scheduler::command::{Kind, Retry};
-use scheduler::dispatcher::{Action, Decision, Delivery, ExtendResult, Origin, Withdrawal};
+use scheduler::command::{CommandKind, Retry};
+use scheduler::dispatcher::{Action, Delivery, ExtendResult, OutcomeSender, ProposalResult, Withdrawal};
 use scheduler::reply::{Refusal, Reply};
 use scheduler::time::Timestamp;
 
@@ -32,8 +32,8 @@ impl DispatchLoop {
                         // delay the jobs that wait for this one.
                         self.context.proposer.rounds().suspend_deferrals(now);
                     }
-                    self.lateness.add(now, &deliveries);
-                    crate::metrics::record_target_results(
+                    self.lateness_histogram.add(now, &deliveries);
+                    crate::metrics::record_lateness_target_results(
                         self.context.partition,
                         self.lateness_targets.count_met_and_missed(&deliveries, now),
                     );
@@ -41,7 +41,7 @@ impl DispatchLoop {
                 if let Some(polled_work) = polled_work.filter(|taken| taken.session == session) {
                     return polled_work.deliveries.extend(deliveries);
                 }
-                self.pollers.forget_deliveries(&deliveries);
+                self.pollers.forget_rows_delivered_on_stream(&deliveries);
                 self.send_to_session(session, SessionMessage::Deliveries(deliveries));
             }
             // The proposer outlives this dispatcher, so a late command could enter the log in a later term of this
@@ -50,37 +50,37 @@ impl DispatchLoop {
             // the next dispatcher may have delivered it. `SetShare` may give away a share that the next dispatcher
             // uses.
             Action::Propose { command, .. }
-                if (matches!(command, Kind::Abort(_) | Kind::SetShare(_))
+                if (matches!(command, CommandKind::Abort(_) | CommandKind::SetShare(_))
                     || Withdrawal::is_withdrawal_command(&command))
                     && !self.is_in_term() => {}
             Action::Propose { ticket, command } => {
-                if let Kind::Retry(Retry { delivery: Some(report), .. }) = &command {
+                if let CommandKind::Retry(Retry { delivery: Some(report), .. }) = &command {
                     self.pollers.record_retry(&report.namespace, &report.executor);
                 }
                 let proposal = Proposal::new(ticket, &command);
-                let proposed = if std::mem::take(&mut self.may_defer_commit) && matches!(command, Kind::CompleteRun(_))
-                {
-                    self.context.proposer.propose_deferred(command)
-                } else {
-                    self.context.proposer.propose_internal(command)
-                };
+                let proposed =
+                    if std::mem::take(&mut self.may_defer_commit) && matches!(command, CommandKind::CompleteRun(_)) {
+                        self.context.proposer.propose_deferred(command)
+                    } else {
+                        self.context.proposer.propose_internal(command)
+                    };
                 decisions.push(Box::pin(async move {
                     DecidedProposal { proposal, decision: await_decision(proposed).await }
                 }));
             }
-            Action::Results { to: Origin::Session(session), results } => {
+            Action::Results { to: OutcomeSender::Session(session), results } => {
                 if self.canary_session == Some(session) {
                     crate::metrics::record_canary_completions(&results);
                 } else {
                     crate::metrics::record_outcomes(&results);
                 }
-                self.send_to_session(session, SessionMessage::Results(results));
+                self.send_to_session(session, SessionMessage::OutcomeResults(results));
             }
-            Action::Results { to: Origin::Call(number), results } => self.add_call_results(number, results),
+            Action::Results { to: OutcomeSender::Call(number), results } => self.add_call_results(number, results),
             Action::Revoke { session, lease } => {
                 self.send_to_session(
                     session,
-                    SessionMessage::Extended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
+                    SessionMessage::LeasesExtended(ExtendResult { extended: Vec::new(), lost: vec![lease] }),
                 );
             }
             // `owned` is the number of the topic's shards that the executor now owns.
@@ -100,20 +100,20 @@ fn has_urgent_report(delivery: &Delivery) -> bool {
         || settings.concurrency_per_partition > 0
 }
 
-async fn await_decision(proposed: Result<crate::leadership::proposer::PendingReply, Error>) -> Decision {
+async fn await_decision(proposed: Result<crate::leadership::proposer::PendingReply, Error>) -> ProposalResult {
     let answer = match proposed {
         Ok(pending) => pending.wait().await,
         Err(error) => Err(error),
     };
     match answer {
-        Ok(answer) => Decision::Applied { index: answer.index, time: answer.time, reply: answer.reply },
+        Ok(answer) => ProposalResult::Applied { index: answer.log_index, time: answer.time, reply: answer.reply },
         // The command will never fit in a log entry, so the executor that reported it gets a rejection.
         Err(Error::Invalid(_)) => {
             let refusal = Refusal::Invalid { field: "result", expected: "a result that fits in a log entry" };
-            Decision::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
+            ProposalResult::Applied { index: 0, time: Timestamp::MIN, reply: Reply::Refused(refusal) }
         }
         // The retries end with the term, because the dispatcher stops then.
-        Err(_) => Decision::ProposeAgain,
+        Err(_) => ProposalResult::ProposeAgain,
     }
 }
 
@@ -127,7 +127,7 @@ mod tests {
     async fn an_oversized_command_is_rejected_once() {
         let refused = |error| await_decision(Err(convert_propose_error(0, error)));
         let too_large = refused(raft::ProposeError::TooLarge { bytes: 9, limit: 8 }).await;
-        assert!(matches!(too_large, Decision::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
-        assert_eq!(refused(raft::ProposeError::NoQuorum).await, Decision::ProposeAgain);
+        assert!(matches!(too_large, ProposalResult::Applied { reply: Reply::Refused(_), .. }), "{too_large:?}");
+        assert_eq!(refused(raft::ProposeError::NoQuorum).await, ProposalResult::ProposeAgain);
     }
 }

@@ -5,18 +5,18 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use leader::rows::StoreRows;
-use scheduler::dispatcher::{HeldLease, Hello, Origin, Outcome, OutcomeResult, Welcome};
+use leader::rows::StoreAsRowSource;
+use scheduler::dispatcher::{ExecutorLeaseRef, Hello, OutcomeResult, OutcomeSender, ReportedOutcome, Welcome};
 use scheduler::store::StoreError;
 use scheduler::time::Now;
 use tokio::sync::oneshot;
 
-use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, RaftRows, SessionMessage, canary};
+use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, SessionMessage, StoreReadAdapter, canary};
 
 /// A call without a stream that waits for the results of its outcomes, or of its abort.
 pub(super) struct PendingCall {
     /// False for an abort, which the metrics of outcomes do not count.
-    is_report: bool,
+    is_outcome_report: bool,
     missing_results: usize,
     results: Vec<OutcomeResult>,
     reply: oneshot::Sender<Vec<OutcomeResult>>,
@@ -27,23 +27,29 @@ impl DispatchLoop {
         let now = self.now();
         match event {
             // The caller has given up and may be retrying, so do not read the rows of its leases.
-            DispatchEvent::Open { reply, .. } if reply.is_closed() => {}
-            DispatchEvent::Open { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
+            DispatchEvent::OpenSession { reply, .. } if reply.is_closed() => {}
+            DispatchEvent::OpenSession { hello, outbound, reply } => self.open_session(now, hello, outbound, reply)?,
             DispatchEvent::Credit(session, credit) => self.driver.dispatcher.grant_credit(now, session, credit),
-            DispatchEvent::Resize { session, in_flight_max, withdrawn, credit } => {
+            DispatchEvent::ChangeLimitAndCredit { session, in_flight_max, withdrawn_credit: withdrawn, credit } => {
                 self.driver.dispatcher.resize_session(session, in_flight_max, withdrawn);
                 self.driver.dispatcher.grant_credit(now, session, credit);
             }
             DispatchEvent::Drain(session) => self.driver.dispatcher.drain_session(session),
             DispatchEvent::Close(session) => self.close_session(session),
-            DispatchEvent::TakeWork(hello, reply) => self.work_requests.push((hello, reply)),
+            DispatchEvent::PollForWork(hello, reply) => self.work_requests.push((hello, reply)),
             DispatchEvent::AbandonPoll(session) => self.driver.dispatcher.abandon_poll(now, session),
-            DispatchEvent::Extend { session, leases, not_started } => {
+            DispatchEvent::Extend { session, leases, handlers_not_started: not_started } => {
                 self.record_handler_state(now, &leases, not_started);
                 let extended = self.driver.dispatcher.extend_leases(now, leases);
-                self.send_to_session(session, SessionMessage::Extended(extended));
+                self.send_to_session(session, SessionMessage::LeasesExtended(extended));
             }
-            DispatchEvent::ExtendByCall { executor, namespace, leases, not_started, reply } => {
+            DispatchEvent::ExtendLeasesWithoutStream {
+                executor,
+                namespace,
+                leases,
+                handlers_not_started: not_started,
+                reply,
+            } => {
                 self.record_handler_state(now, &leases, not_started);
                 let rows = self.store()?.snapshot();
                 let answer = self.driver.extend_leases_without_stream(
@@ -52,37 +58,42 @@ impl DispatchLoop {
                     namespace,
                     leases,
                     not_started,
-                    &RaftRows(&rows),
+                    &StoreReadAdapter(&rows),
                 )?;
                 self.unary_renewal_count += u64::from(!answer.extended.is_empty());
                 let _ = reply.send(answer);
             }
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
-            DispatchEvent::AwaitReadiness(waiter, workers) => self.add_waiter(waiter, workers),
+            DispatchEvent::AwaitWorkAvailabilityChange(waiter, workers) => self.add_waiter(waiter, workers),
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_payments(&outcomes)?;
                 }
                 // `true`: an executor with a stream can always wait for the results.
-                self.decide_commit_deferral(now, Origin::Session(session), &outcomes, true)?;
-                self.driver.dispatcher.report_outcomes(now, Origin::Session(session), &executor, outcomes);
+                self.decide_commit_deferral(now, OutcomeSender::Session(session), &outcomes, true)?;
+                self.driver.dispatcher.report_outcomes(now, OutcomeSender::Session(session), &executor, outcomes);
             }
-            DispatchEvent::ReportOutcomesByCall { executor, outcomes, can_wait, reply } => {
+            DispatchEvent::ReportOutcomesByCall { executor, outcomes, is_deferrable: can_wait, reply } => {
                 self.report_by_call(now, executor, outcomes, can_wait, reply)?
             }
             DispatchEvent::Abort { command, generation, reply } => {
                 let origin = self.register_call(PendingCall {
-                    is_report: false,
+                    is_outcome_report: false,
                     missing_results: 1,
                     results: Vec::new(),
                     reply,
                 });
                 let rows = self.store()?.snapshot();
-                self.driver.dispatcher.abort(origin, command, generation, &StoreRows(&RaftRows(&rows)))?;
+                self.driver.dispatcher.abort(
+                    origin,
+                    command,
+                    generation,
+                    &StoreAsRowSource(&StoreReadAdapter(&rows)),
+                )?;
             }
             DispatchEvent::Activity(request) => self.answer_activity(request),
             DispatchEvent::Status(reply) => self.status_requests.push(reply),
-            DispatchEvent::ShareReports { all, reply } => self.share_requests.push((all, reply)),
+            DispatchEvent::ShareReports { wants_all_reports: all, reply } => self.share_requests.push((all, reply)),
             DispatchEvent::ShareAssignments(assignments) => {
                 assignments.into_iter().for_each(|assignment| self.driver.dispatcher.assign_share(assignment))
             }
@@ -104,8 +115,8 @@ impl DispatchLoop {
     ) -> Result<(), StoreError> {
         let is_canary = *hello.executor == *canary::EXECUTOR_NAME;
         let rows = self.store()?.snapshot();
-        let welcome = self.driver.dispatcher.open_session(now, hello, &StoreRows(&RaftRows(&rows)))?;
-        if let Some(old) = welcome.replaced.and_then(|old| self.outboxes.remove(&old)) {
+        let welcome = self.driver.dispatcher.open_session(now, hello, &StoreAsRowSource(&StoreReadAdapter(&rows)))?;
+        if let Some(old) = welcome.replaced_session.and_then(|old| self.outboxes.remove(&old)) {
             let reason = "a newer stream of this executor took over".to_string();
             old.send(SessionMessage::GoAway { reason, leader: None });
         }
@@ -121,7 +132,7 @@ impl DispatchLoop {
     }
 
     /// Records whether the handlers of these leases have started.
-    fn record_handler_state(&mut self, now: Now, leases: &[HeldLease], not_started: bool) {
+    fn record_handler_state(&mut self, now: Now, leases: &[ExecutorLeaseRef], not_started: bool) {
         if not_started {
             self.driver.dispatcher.restart_max_run_time(now, leases);
         } else {
@@ -134,16 +145,16 @@ impl DispatchLoop {
         &mut self,
         now: Now,
         executor: Arc<str>,
-        outcomes: Vec<Outcome>,
+        outcomes: Vec<ReportedOutcome>,
         can_wait: bool,
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     ) -> Result<(), StoreError> {
-        if self.driver.dispatcher.has_unknown_leases() {
+        if self.driver.dispatcher.counts_unreported_inherited_leases() {
             let rows = self.store()?.snapshot();
-            self.driver.adopt_reported_leases(now, &executor, &outcomes, &RaftRows(&rows))?;
+            self.driver.adopt_reported_leases(now, &executor, &outcomes, &StoreReadAdapter(&rows))?;
         }
         let origin = self.register_call(PendingCall {
-            is_report: true,
+            is_outcome_report: true,
             missing_results: outcomes.len(),
             results: Vec::new(),
             reply,
@@ -158,56 +169,62 @@ impl DispatchLoop {
     fn decide_commit_deferral(
         &mut self,
         now: Now,
-        from: Origin,
-        outcomes: &[Outcome],
+        from: OutcomeSender,
+        outcomes: &[ReportedOutcome],
         can_wait: bool,
     ) -> Result<(), StoreError> {
         let DispatchContext { proposer, published_state: feed, clock, .. } = &self.context;
         // A lane commits one batch of successes at a time, so these outcomes could queue behind a deferred batch.
         if self.driver.dispatcher.has_undecided_outcomes() {
-            proposer.rounds().end_deferral();
+            proposer.rounds().release_deferred_successes();
         }
         let has_waiting_caller = !feed.trigger_watchers().is_empty();
         self.may_defer_commit = can_wait
             && !has_waiting_caller
             && !clock.node_clock().is_virtual()
             && proposer.rounds().allows_deferral(now.time)
-            && self.driver.dispatcher.may_defer_commit(from, outcomes, &StoreRows(&RaftRows(&self.store()?)))?;
+            && self.driver.dispatcher.may_defer_commit(
+                from,
+                outcomes,
+                &StoreAsRowSource(&StoreReadAdapter(&self.store()?)),
+            )?;
         Ok(())
     }
 
     /// Handles the internal triggers that end an order's time to pay: withdraws the order's payment, if no executor has
     /// received it.
-    fn withdraw_payments(&mut self, outcomes: &[Outcome]) -> Result<(), StoreError> {
+    fn withdraw_payments(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();
-        let rows = RaftRows(&snapshot);
-        for Outcome { lease, .. } in outcomes {
-            if let Some(withdrawal) = domain::sale::find_payment_withdrawal(&rows, &lease.namespace, &lease.id)? {
-                self.driver.dispatcher.withdraw(withdrawal, &StoreRows(&rows))?;
+        let rows = StoreReadAdapter(&snapshot);
+        for ReportedOutcome { lease, .. } in outcomes {
+            if let Some(withdrawal) =
+                domain::sale::find_capture_trigger_to_withdraw(&rows, &lease.namespace, &lease.id)?
+            {
+                self.driver.dispatcher.withdraw_if_never_delivered(withdrawal, &StoreAsRowSource(&rows))?;
             }
         }
         Ok(())
     }
 
-    fn register_call(&mut self, call: PendingCall) -> Origin {
+    fn register_call(&mut self, call: PendingCall) -> OutcomeSender {
         self.last_call_number += 1;
-        self.pending_calls.retain(|_, call| !call.reply.is_closed());
-        self.pending_calls.insert(self.last_call_number, call);
-        Origin::Call(self.last_call_number)
+        self.calls_awaiting_results.retain(|_, call| !call.reply.is_closed());
+        self.calls_awaiting_results.insert(self.last_call_number, call);
+        OutcomeSender::Call(self.last_call_number)
     }
 
     /// Collects the results for a call, and responds when it has all of them.
     pub(super) fn add_call_results(&mut self, number: u64, results: Vec<OutcomeResult>) {
-        if self.pending_calls.get(&number).is_none_or(|call| call.is_report) {
+        if self.calls_awaiting_results.get(&number).is_none_or(|call| call.is_outcome_report) {
             crate::metrics::record_outcomes(&results);
         }
-        let Some(mut call) = self.pending_calls.remove(&number) else { return };
+        let Some(mut call) = self.calls_awaiting_results.remove(&number) else { return };
         call.missing_results = call.missing_results.saturating_sub(results.len());
         call.results.extend(results);
         if call.missing_results == 0 {
             let _ = call.reply.send(call.results);
         } else {
-            self.pending_calls.insert(number, call);
+            self.calls_awaiting_results.insert(number, call);
         }
     }
 }

@@ -6,8 +6,8 @@ use std::pin::Pin;
 use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
 use leader::driver::Proposal;
-use leader::dues::AppliedEntry;
-use scheduler::dispatcher::Decision;
+use leader::due_times::AppliedEntry;
+use scheduler::dispatcher::ProposalResult;
 use tokio::sync::mpsc;
 
 use super::DispatchEvent;
@@ -22,7 +22,7 @@ pub type PendingProposals = FuturesUnordered<Pin<Box<dyn Future<Output = Decided
 /// A proposal and its result.
 pub struct DecidedProposal {
     pub proposal: Proposal,
-    pub decision: Decision,
+    pub decision: ProposalResult,
 }
 
 /// The channels that a dispatcher reads.
@@ -47,7 +47,7 @@ impl InputChannels {
         let mut batch = InputBatch::default();
         tokio::select! {
             biased;
-            woken = self.entries.wait_for_wake() => woken.map_err(|_| "the partition's rows were replaced")?,
+            woken = self.entries.wait_for_entry_needing_dispatcher() => woken.map_err(|_| "the partition's rows were replaced")?,
             Some(decided) = self.decisions.next(), if !self.decisions.is_empty() => batch.decisions.push(decided),
             event = self.events.recv() => batch.events.push(event.ok_or("the dispatcher's event channel was closed")?),
             () = wake => {}
@@ -68,7 +68,7 @@ impl InputChannels {
 
 #[cfg(test)]
 mod tests {
-    use scheduler::command::{Kind, RaiseFloor};
+    use scheduler::command::{CommandKind, RaiseFloor};
     use scheduler::dispatcher::{ProposalTicket, SessionId};
     use scheduler::time::Timestamp;
 
@@ -85,8 +85,8 @@ mod tests {
         let (tell, events) = mpsc::channel(1_024);
         let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
         for ticket in 1..=1_000 {
-            let proposal = Proposal::new(ProposalTicket(ticket), &Kind::RaiseFloor(RaiseFloor::default()));
-            let decided = DecidedProposal { proposal, decision: Decision::ProposeAgain };
+            let proposal = Proposal::new(ProposalTicket(ticket), &CommandKind::RaiseFloor(RaiseFloor::default()));
+            let decided = DecidedProposal { proposal, decision: ProposalResult::ProposeAgain };
             inputs.decisions.push(Box::pin(async { decided }));
             tell.try_send(DispatchEvent::Credit(SessionId(1), 1)).expect("there is room");
         }

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use proto::v1;
 use scheduler::command::Abort;
 use scheduler::dispatcher::{
-    Delivery, ExtendResult, HeldLease, Hello, MinuteActivity, Outcome, OutcomeResult, SessionId, Topic, Welcome,
+    Delivery, ExecutorLeaseRef, ExtendResult, Hello, MinuteActivity, OutcomeResult, ReportedOutcome, SessionId, Topic,
+    Welcome,
 };
 use scheduler::lane::{Generation, LaneId, Position, TopicId};
-use scheduler::shares::{Assignment, Report};
+use scheduler::shares::{ShareAssignment, ShareReport};
 use scheduler::time::Uptime;
 use tokio::sync::{mpsc, oneshot};
 
@@ -21,7 +22,7 @@ use crate::error::Error;
 pub enum SessionMessage {
     Deliveries(Vec<Delivery>),
     /// The leader's decisions on outcomes that the executor reported.
-    Results(Vec<OutcomeResult>),
+    OutcomeResults(Vec<OutcomeResult>),
     /// The session now owns another set of a topic's shards.
     ShardsAssigned {
         topic: Arc<str>,
@@ -31,7 +32,7 @@ pub enum SessionMessage {
         version: u64,
     },
     /// The result of a lease extension.
-    Extended(ExtendResult),
+    LeasesExtended(ExtendResult),
     /// The session has ended.
     GoAway {
         reason: String,
@@ -43,16 +44,16 @@ pub enum SessionMessage {
 /// A message from a session or a call to the dispatcher.
 pub enum DispatchEvent {
     /// Opens a session for an executor.
-    Open { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
+    OpenSession { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
     Credit(SessionId, u32),
     /// Like `Credit`, after a change of the session's limits.
-    Resize {
+    ChangeLimitAndCredit {
         session: SessionId,
         /// The new limit of deliveries in flight, or 0 to keep the limit.
         in_flight_max: u32,
         /// The unused credit that the executor takes back.
-        withdrawn: u32,
+        withdrawn_credit: u32,
         credit: u32,
     },
     /// The session wants no further deliveries.
@@ -60,41 +61,41 @@ pub enum DispatchEvent {
     /// The session has ended.
     Close(SessionId),
     /// A poll takes the work that is waiting now.
-    TakeWork(Hello, oneshot::Sender<TakenWork>),
+    PollForWork(Hello, oneshot::Sender<TakenWork>),
     /// The caller of a poll disconnected before the response, so none of its deliveries has arrived.
     AbandonPoll(SessionId),
     /// Extends the leases of a session.
     Extend {
         session: SessionId,
-        leases: Vec<HeldLease>,
+        leases: Vec<ExecutorLeaseRef>,
         /// The handlers have not started before now, so their maximum run time counts from now. If false, the
         /// extension claims the offers among the leases.
-        not_started: bool,
+        handlers_not_started: bool,
     },
     /// Extends the leases of an executor that has no stream.
-    ExtendByCall {
+    ExtendLeasesWithoutStream {
         executor: Arc<str>,
         /// The namespace of all the leases.
         namespace: Arc<str>,
         /// Leases of this term or an earlier one.
-        leases: Vec<HeldLease>,
+        leases: Vec<ExecutorLeaseRef>,
         /// The handlers have not started before now, so their maximum run time counts from now. If false, the
         /// extension claims the offers among the leases.
-        not_started: bool,
+        handlers_not_started: bool,
         reply: oneshot::Sender<ExtendResult>,
     },
     /// A polling worker made a call, which may not have reached this partition.
     PollerSeen(PollerName, PollerActivity),
     /// Waits for a change in whether topics have deliverable work, and reports the workers that poll them.
-    AwaitReadiness(ReadinessWaiter, Vec<PollingWorker>),
+    AwaitWorkAvailabilityChange(ReadinessWaiter, Vec<PollingWorker>),
     /// The executor with this name reports outcomes on its stream.
-    ReportOutcomes(SessionId, Arc<str>, Vec<Outcome>),
+    ReportOutcomes(SessionId, Arc<str>, Vec<ReportedOutcome>),
     /// An executor reports outcomes without a stream.
     ReportOutcomesByCall {
         executor: Arc<str>,
-        outcomes: Vec<Outcome>,
+        outcomes: Vec<ReportedOutcome>,
         /// Whether its workers are so idle that a later response delays no job.
-        can_wait: bool,
+        is_deferrable: bool,
         /// Receives the decision on each outcome, in any order.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
@@ -110,11 +111,11 @@ pub enum DispatchEvent {
     Status(oneshot::Sender<DispatchStatus>),
     /// Requests figures for the history of topics.
     Activity(ActivityRequest),
-    /// Requests reports on this partition's shares of topic limits. With `all`, the reply comes at once and has every
-    /// report. Otherwise it has the next reports that change.
-    ShareReports { all: bool, reply: oneshot::Sender<ShareReports> },
+    /// Requests reports on this partition's shares of topic limits. With `wants_all_reports`, the reply comes at once
+    /// and has every report. Otherwise it has the next reports that change.
+    ShareReports { wants_all_reports: bool, reply: oneshot::Sender<ShareReports> },
     /// The coordinator, which runs on the leader of partition 0, changes shares of topic limits.
-    ShareAssignments(Vec<Assignment>),
+    ShareAssignments(Vec<ShareAssignment>),
     /// Asks which of these rows are in flight.
     DeliveryStates {
         rows: Vec<(LaneId, Position)>,
@@ -142,7 +143,7 @@ pub struct DeliveryState {
 
 /// The response to [`DispatchEvent::ShareReports`].
 pub struct ShareReports {
-    pub reports: Vec<Report>,
+    pub reports: Vec<ShareReport>,
     /// The time on the node's monotonic clock at which a share or a report may change without an event.
     pub next_change: Option<Uptime>,
 }
@@ -169,7 +170,11 @@ impl DispatcherHandle {
     }
 
     /// Sends an event that has a reply, and waits for that. Returns `None` if the term has ended.
-    pub async fn ask<T>(&self, partition: u32, event: impl FnOnce(oneshot::Sender<T>) -> DispatchEvent) -> Option<T> {
+    pub async fn send_and_await_reply<T>(
+        &self,
+        partition: u32,
+        event: impl FnOnce(oneshot::Sender<T>) -> DispatchEvent,
+    ) -> Option<T> {
         let (reply, response) = oneshot::channel();
         self.send(partition, event(reply)).await.ok()?;
         response.await.ok()

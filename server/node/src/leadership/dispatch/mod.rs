@@ -37,9 +37,9 @@ use std::time::Duration;
 
 use futures::stream::FuturesUnordered;
 use leader::driver::{Driver, LEADER_LEASE_RECHECK};
-use leader::dues::AppliedEntry;
-use leader::rows::StoreRows;
-use scheduler::dispatcher::{Action, Config, Hello, SessionId, Term};
+use leader::due_times::AppliedEntry;
+use leader::rows::StoreAsRowSource;
+use scheduler::dispatcher::{Action, Config, Hello, SessionId, TermStart};
 use scheduler::lane::{Class, LaneId};
 use scheduler::read;
 use scheduler::reply::Effect;
@@ -65,7 +65,7 @@ use super::proposer::Proposer;
 use super::targets::LatenessTargets;
 use crate::metrics::lateness::LatenessHistogram;
 use crate::replica::feed::PublishedState;
-use crate::replica::machine::{PartitionMachine, RaftRows};
+use crate::replica::machine::{PartitionMachine, StoreReadAdapter};
 use crate::security::payload_keys::Keyring;
 use crate::time::clock::{duration_to_delay, sleep_until_or_forever};
 use inputs::{DecidedProposal, InputChannels, PendingProposals};
@@ -78,7 +78,7 @@ const TERM_OVER: &str = "another node leads the partition";
 pub struct DispatchContext {
     pub partition: u32,
     /// The term, and the log position at which it starts.
-    pub term: Term,
+    pub term: TermStart,
     pub group: raft::Group<PartitionMachine>,
     pub published_state: Arc<PublishedState>,
     pub clock: Arc<LeaderClock>,
@@ -105,12 +105,12 @@ struct DispatchLoop {
     outboxes: HashMap<SessionId, Outbox>,
     /// The session that completes canaries. The metrics of other triggers leave it out.
     canary_session: Option<SessionId>,
-    pending_calls: HashMap<u64, events::PendingCall>,
+    calls_awaiting_results: HashMap<u64, events::PendingCall>,
     last_call_number: u64,
     /// Whether the latest reported success may [wait](leader::rounds) for the node's next entry. The next proposal
     /// resets it.
     may_defer_commit: bool,
-    lateness: LatenessHistogram,
+    lateness_histogram: LatenessHistogram,
     lateness_targets: LatenessTargets,
     actions: Vec<Action>,
     /// The last log index that the driver has seen.
@@ -138,7 +138,11 @@ impl DispatchLoop {
             partition: context.partition,
             // The first leader has no earlier leases to wait for. On a virtual clock that stands still, that wait would
             // never end.
-            grace: if context.term.watermark == Timestamp::MIN { Delay::ZERO } else { Config::default().grace },
+            grace: if context.term.watermark_at_start == Timestamp::MIN {
+                Delay::ZERO
+            } else {
+                Config::default().grace
+            },
             concurrency_key_grace: if context.clock.node_clock().is_virtual() {
                 Delay::ZERO
             } else {
@@ -159,10 +163,10 @@ impl DispatchLoop {
             started_at: Instant::now(),
             outboxes: HashMap::new(),
             canary_session: None,
-            pending_calls: HashMap::new(),
+            calls_awaiting_results: HashMap::new(),
             last_call_number: 0,
             may_defer_commit: false,
-            lateness: LatenessHistogram::default(),
+            lateness_histogram: LatenessHistogram::default(),
             lateness_targets: LatenessTargets::default(),
             actions: Vec::new(),
             applied_index: 0,
@@ -205,7 +209,7 @@ impl DispatchLoop {
     async fn run_until_error(&mut self, events: mpsc::Receiver<DispatchEvent>) -> String {
         let (progress, entries) = self.context.published_state.subscribe_dispatcher();
         self.applied_index = progress.index;
-        if let Err(error) = self.load_topics(progress.watermark.max(self.context.term.watermark)) {
+        if let Err(error) = self.load_topics(progress.watermark.max(self.context.term.watermark_at_start)) {
             return self.halt_after_read_error(error).await;
         }
         let mut inputs = InputChannels { entries, decisions: FuturesUnordered::new(), events };
@@ -312,7 +316,7 @@ impl DispatchLoop {
     }
 
     fn is_in_term(&self) -> bool {
-        let leadership = self.context.group.leadership();
+        let leadership = self.context.group.watch_leadership();
         let leadership = leadership.borrow();
         leadership.we_lead && leadership.term == self.context.term.term
     }
@@ -330,7 +334,7 @@ impl DispatchLoop {
             self.close_session(session);
         }
         let now = self.now();
-        self.driver.dispatcher.poll(now, &StoreRows(&RaftRows(&store)), &mut self.actions)
+        self.driver.dispatcher.poll(now, &StoreAsRowSource(&StoreReadAdapter(&store)), &mut self.actions)
     }
 
     /// Sends a message to a session. Closes a session that has disconnected or does not read; its leases then expire.
@@ -347,11 +351,11 @@ impl DispatchLoop {
 
     fn load_topics(&mut self, watermark: Timestamp) -> Result<(), StoreError> {
         let now = self.now();
-        let topics = read::topics(&RaftRows(&self.store()?.snapshot()))?;
+        let topics = read::topics(&StoreReadAdapter(&self.store()?.snapshot()))?;
         topics
             .iter()
             .for_each(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target));
-        self.driver.begin(now, watermark, topics);
+        self.driver.start_with_topics(now, watermark, topics);
         Ok(())
     }
 
@@ -368,7 +372,7 @@ impl DispatchLoop {
                 }
             }
             self.driver.handle_entry(now, entry, |id| {
-                let topic = read::topic(&RaftRows(&store_of(&self.context)?.snapshot()), id)?;
+                let topic = read::topic(&StoreReadAdapter(&store_of(&self.context)?.snapshot()), id)?;
                 Ok(topic
                     .inspect(|topic| self.lateness_targets.set(topic, now.time, self.context.default_lateness_target)))
             })?;

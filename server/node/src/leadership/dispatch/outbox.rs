@@ -65,8 +65,8 @@ impl<T> OutboxReceiver<T> {
 fn item_count(message: &SessionMessage) -> usize {
     match message {
         SessionMessage::Deliveries(deliveries) => deliveries.len(),
-        SessionMessage::Results(results) => results.len(),
-        SessionMessage::Extended(extended) => extended.extended.len() + extended.lost.len(),
+        SessionMessage::OutcomeResults(results) => results.len(),
+        SessionMessage::LeasesExtended(extended) => extended.extended.len() + extended.lost.len(),
         SessionMessage::ShardsAssigned { .. } | SessionMessage::GoAway { .. } => 1,
     }
 }

@@ -67,8 +67,8 @@ pub(super) struct Pollers {
 #[derive(Debug)]
 struct Poller {
     last_seen: Instant,
-    /// See [`Pollers::last_retry`].
-    last_retry: u64,
+    /// See [`Pollers::last_retry_number`].
+    last_retry_number: u64,
     /// Each topic has its own time, because threads that share a name may poll different
     /// topics.
     topics: BTreeMap<Arc<str>, LastPoll>,
@@ -129,7 +129,7 @@ impl Pollers {
         }
         let poller = self.workers.entry(name).or_insert_with(|| Poller {
             last_seen: now,
-            last_retry: 0,
+            last_retry_number: 0,
             topics: BTreeMap::new(),
         });
         poller.last_seen = poller.last_seen.max(now);
@@ -141,25 +141,26 @@ impl Pollers {
         let name = PollerName { namespace: namespace.into(), executor: executor.into() };
         if let Some(poller) = self.workers.get_mut(&name) {
             self.retries += 1;
-            poller.last_retry = self.retries;
+            poller.last_retry_number = self.retries;
         }
     }
 
     /// Returns the serial number of the last retry that a worker has caused, or 0 if there is none. While retries wait,
     /// the worker with the lowest number is served first, so that a job does not return to the worker on which it has
     /// just failed.
-    pub fn last_retry(&self, namespace: &Arc<str>, executor: &Arc<str>) -> u64 {
+    pub fn last_retry_number(&self, namespace: &Arc<str>, executor: &Arc<str>) -> u64 {
         let name = PollerName { namespace: namespace.clone(), executor: executor.clone() };
-        self.workers.get(&name).map_or(0, |poller| poller.last_retry)
+        self.workers.get(&name).map_or(0, |poller| poller.last_retry_number)
     }
 
-    /// Returns the lowest [`last_retry`](Self::last_retry) of the connected workers that poll one of these topics.
-    pub fn oldest_last_retry(&self, now: Instant, namespace: &str, topics: &[Arc<str>]) -> Option<u64> {
+    /// Returns the lowest [`last_retry_number`](Self::last_retry_number) of the connected workers that poll one of
+    /// these topics.
+    pub fn lowest_last_retry_number(&self, now: Instant, namespace: &str, topics: &[Arc<str>]) -> Option<u64> {
         self.workers
             .iter()
             .filter(|(name, poller)| &*name.namespace == namespace && is_recent(poller.last_seen, now))
             .filter(|(_, poller)| topics.iter().any(|topic| poller.topics.contains_key(topic)))
-            .map(|(_, poller)| poller.last_retry)
+            .map(|(_, poller)| poller.last_retry_number)
             .min()
     }
 
@@ -174,7 +175,7 @@ impl Pollers {
     }
 
     /// Returns the topics that were polled in the last ten minutes, and forgets the others.
-    pub fn served_topics(&mut self, now: Instant) -> Vec<TopicName> {
+    pub fn recently_polled_topics(&mut self, now: Instant) -> Vec<TopicName> {
         self.last_poll_by_topic.retain(|_, polled_at| now.saturating_duration_since(*polled_at) < SERVED_FOR);
         self.last_poll_by_topic.keys().cloned().collect()
     }
@@ -190,7 +191,7 @@ impl Pollers {
     }
 
     /// Forgets rows that were delivered on a stream. A polling worker may have had them before, and handed them back.
-    pub fn forget_deliveries(&mut self, deliveries: &[Delivery]) {
+    pub fn forget_rows_delivered_on_stream(&mut self, deliveries: &[Delivery]) {
         if !self.worker_by_row.is_empty() {
             deliveries
                 .iter()
@@ -208,12 +209,12 @@ impl Pollers {
         let rows = deliveries.iter().map(|delivery| (delivery.lane, delivery.row.position));
         self.worker_by_row.extend(rows.map(|row| (row, name.clone())));
         if self.worker_by_row.len() >= self.prune_at_len.max(PRUNE_LEN_MIN) {
-            self.prune(is_in_flight);
+            self.forget_ended_deliveries(is_in_flight);
         }
     }
 
     /// Forgets the deliveries that are no longer in flight.
-    pub fn prune(&mut self, is_in_flight: impl Fn(LaneId, Position) -> bool) {
+    pub fn forget_ended_deliveries(&mut self, is_in_flight: impl Fn(LaneId, Position) -> bool) {
         self.worker_by_row.retain(|(lane, position), _| is_in_flight(*lane, *position));
         self.prune_at_len = 2 * self.worker_by_row.len();
     }
@@ -231,11 +232,11 @@ impl Pollers {
                 session: POLLER_SESSION,
                 executor: name.executor.clone(),
                 namespace: name.namespace.clone(),
-                topics: poller.topics.keys().filter(|topic| exists(&name.namespace, topic)).cloned().collect(),
-                subscribed: poller.topics.keys().cloned().collect(),
+                existing_topics: poller.topics.keys().filter(|topic| exists(&name.namespace, topic)).cloned().collect(),
+                subscribed_topics: poller.topics.keys().cloned().collect(),
                 in_flight,
                 in_flight_max: in_flight,
-                handlers: poller.topics.values().map(|poll| poll.handlers).collect(),
+                handler_count_per_topic: poller.topics.values().map(|poll| poll.handlers).collect(),
                 credit: 0,
                 draining: false,
                 stalled: false,
@@ -258,11 +259,11 @@ fn is_recent(at: Instant, now: Instant) -> bool {
 #[cfg(test)]
 pub(crate) fn idle_status() -> Status {
     Status {
-        in_grace: false,
+        in_failover_grace: false,
         sessions: Vec::new(),
         lanes: Vec::new(),
         undecided_outcomes: 0,
-        dispatched: 0,
+        dispatched_unfinished: 0,
         disconnected_work: Default::default(),
         polled_work: Default::default(),
         ready_bytes: 0,
@@ -290,7 +291,7 @@ mod tests {
     fn connected(pollers: &Pollers, now: Instant) -> Vec<String> {
         let mut status = idle_status();
         pollers.add_to_status(&mut status, now, |_, _| true);
-        status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed.join(","))).collect()
+        status.sessions.iter().map(|one| format!("{} {}", one.executor, one.subscribed_topics.join(","))).collect()
     }
 
     #[test]
@@ -318,9 +319,9 @@ mod tests {
             lane: LaneId::default(),
             namespace: namespace.into(),
             topic: topic.into(),
-            ready: 1,
-            may_have_unread: false,
-            dispatched: 0,
+            ready_rows_in_memory: 1,
+            may_have_unread_rows: false,
+            dispatched_unfinished: 0,
             oldest: None,
             oldest_ready: None,
             wait_cause: Some(WaitCause::NoExecutor),
@@ -340,13 +341,13 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         pollers.record_activity(at(0), name("w"), poll(&["a"]));
         pollers.record_activity(at(60), name("w"), poll(&["b"]));
-        assert_eq!(pollers.served_topics(at(599)).len(), 2);
+        assert_eq!(pollers.recently_polled_topics(at(599)).len(), 2);
         let only_b: TopicName = ("shop".into(), "b".into());
-        assert_eq!(pollers.served_topics(at(600)), [only_b]);
+        assert_eq!(pollers.recently_polled_topics(at(600)), [only_b]);
         for number in 0..2 * SERVED_TOPICS_MAX {
             pollers.record_activity(at(601), name("w"), poll(&[&format!("topic-{number}")]));
         }
-        assert_eq!(pollers.served_topics(at(601)).len(), SERVED_TOPICS_MAX);
+        assert_eq!(pollers.recently_polled_topics(at(601)).len(), SERVED_TOPICS_MAX);
     }
 
     #[test]
@@ -360,9 +361,12 @@ mod tests {
             pollers.record_activity(later, name(broken), poll(&["a"]));
             pollers.record_retry("shop", broken);
         }
-        assert_eq!(["healthy", "y", "x"].map(|worker| pollers.last_retry(&"shop".into(), &worker.into())), [0, 2, 3]);
-        assert_eq!(pollers.oldest_last_retry(start, "shop", &["a".into()]), Some(0));
-        assert_eq!(pollers.oldest_last_retry(later, "shop", &["a".into()]), Some(2));
+        assert_eq!(
+            ["healthy", "y", "x"].map(|worker| pollers.last_retry_number(&"shop".into(), &worker.into())),
+            [0, 2, 3]
+        );
+        assert_eq!(pollers.lowest_last_retry_number(start, "shop", &["a".into()]), Some(0));
+        assert_eq!(pollers.lowest_last_retry_number(later, "shop", &["a".into()]), Some(2));
     }
 
     #[test]

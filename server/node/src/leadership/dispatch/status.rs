@@ -21,7 +21,7 @@ pub struct DispatchStatus {
     /// The dispatcher's executor sessions and lanes. Each connected polling worker has one session.
     pub dispatcher: Status,
     /// The topics that a worker has polled in the last ten minutes.
-    pub polled_topics: Vec<TopicName>,
+    pub recently_polled_topics: Vec<TopicName>,
     /// The lateness of its deliveries.
     pub lateness: LatenessHistogram,
     /// The lateness target of each topic.
@@ -31,7 +31,7 @@ pub struct DispatchStatus {
     /// Whether it waits for the result of a proposal.
     pub is_proposing: bool,
     /// The number of calls in this term that renewed a lease without a stream.
-    pub renewals: u64,
+    pub unary_renewal_count: u64,
     /// The next time at which it may have something to do without an event.
     pub next_wake: Option<Timestamp>,
 }
@@ -51,7 +51,7 @@ impl DispatchLoop {
         let topics = self.context.published_state.topics();
         let topic_names: LazyCell<HashSet<(&str, &str)>, _> =
             LazyCell::new(|| topics.iter().map(|topic| (&*topic.namespace, &*topic.name)).collect());
-        self.pollers.prune(|lane, position| self.driver.dispatcher.has_lease(lane, position));
+        self.pollers.forget_ended_deliveries(|lane, position| self.driver.dispatcher.has_lease(lane, position));
         self.pollers
             .add_to_status(&mut status, Instant::now(), |namespace, topic| topic_names.contains(&(namespace, topic)));
         // Between two polls, a worker has no credit. If a rate or concurrency limit would hold the work back anyway,
@@ -64,12 +64,12 @@ impl DispatchLoop {
         }
         DispatchStatus {
             dispatcher: status,
-            polled_topics: self.pollers.served_topics(Instant::now()),
-            lateness: self.lateness.clone(),
+            recently_polled_topics: self.pollers.recently_polled_topics(Instant::now()),
+            lateness: self.lateness_histogram.clone(),
             lateness_targets: self.lateness_targets.clone(),
             applied_index: self.applied_index,
             is_proposing,
-            renewals: self.unary_renewal_count,
+            unary_renewal_count: self.unary_renewal_count,
             next_wake: wake.map(|at| now.time.after(at.since(now.uptime))),
         }
     }
@@ -98,7 +98,9 @@ impl DispatchLoop {
             ActivityRequest::TakeActivity(reply) => {
                 let mut activity = dispatcher.take_activity();
                 for (topic, minutes) in &mut activity {
-                    minutes.iter_mut().for_each(|minute| minute.handlers += self.pollers.handler_count(topic));
+                    minutes
+                        .iter_mut()
+                        .for_each(|minute| minute.peak_handler_count += self.pollers.handler_count(topic));
                 }
                 if let Err(unsent) = reply.send(activity) {
                     self.context.activity.record(unsent);
@@ -131,7 +133,7 @@ impl DispatchLoop {
         for lane in self.driver.dispatcher.status(self.now()).lanes {
             match lane.wait_cause {
                 Some(WaitCause::NoExecutor) => {}
-                Some(WaitCause::Grace) if lane.ready > 0 || lane.may_have_unread => {
+                Some(WaitCause::Grace) if lane.ready_rows_in_memory > 0 || lane.may_have_unread_rows => {
                     _ = self.lanes_in_grace.insert(lane.lane, until)
                 }
                 _ => _ = self.lanes_in_grace.remove(&lane.lane),

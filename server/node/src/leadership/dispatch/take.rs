@@ -2,13 +2,13 @@
 
 use std::time::Instant;
 
-use leader::rows::StoreRows;
+use leader::rows::StoreAsRowSource;
 use scheduler::dispatcher::{Delivery, Hello, SessionId};
 use scheduler::store::StoreError;
 
 use super::inputs::PendingProposals;
 use super::{DispatchEvent, DispatchLoop, DispatcherHandle, PollerActivity, PollerName};
-use crate::replica::machine::RaftRows;
+use crate::replica::machine::StoreReadAdapter;
 
 /// The work that a poll has taken. Unless it is confirmed, dropping it returns the work without using an attempt.
 pub struct TakenWork {
@@ -48,9 +48,13 @@ impl DispatchLoop {
     ) -> Result<TakenWork, StoreError> {
         let name = PollerName { namespace: hello.namespace.clone(), executor: hello.executor.clone() };
         self.pollers.record_activity(Instant::now(), name.clone(), PollerActivity::Poll(hello.topics.clone()));
-        self.driver.dispatcher.omit_idle_topics(&mut hello);
+        self.driver.dispatcher.remove_topics_without_work(&mut hello);
         let store = self.store()?;
-        let session = self.driver.dispatcher.open_session(self.now(), hello, &StoreRows(&RaftRows(&store)))?.session;
+        let session = self
+            .driver
+            .dispatcher
+            .open_session(self.now(), hello, &StoreAsRowSource(&StoreReadAdapter(&store)))?
+            .session;
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;

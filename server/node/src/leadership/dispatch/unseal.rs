@@ -4,7 +4,7 @@
 use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint};
 use scheduler::command::encrypted_payload::is_encrypted;
-use scheduler::dispatcher::{Action, Delivery, HeldLease, Origin, Outcome, WorkResult};
+use scheduler::dispatcher::{Action, Delivery, ExecutorLeaseRef, OutcomeSender, ReportedOutcome, WorkResult};
 use scheduler::record::Trigger;
 
 use super::DispatchLoop;
@@ -13,7 +13,7 @@ use crate::security::payload_keys::Keyring;
 /// The executor name in the receipts of such dead letters.
 const EXECUTOR: &str = "bosingakd";
 /// The dispatcher answers each reported outcome to its origin. Calls are numbered from 1, so these answers go nowhere.
-const NO_CALLER: Origin = Origin::Call(0);
+const NO_CALLER: OutcomeSender = OutcomeSender::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;
 
@@ -72,12 +72,18 @@ fn payload_of(mut value: &[u8]) -> Option<&[u8]> {
     }
 }
 
-fn failed_outcome(Delivery { topic, row, token, .. }: &Delivery, part_name: &str) -> Outcome {
+fn failed_outcome(Delivery { topic, row, token, .. }: &Delivery, part_name: &str) -> ReportedOutcome {
     let namespace = topic.namespace.clone();
     let generation = row.position.generation;
     let error = format!("{part_name} is sealed, and the leader's {namespace}.key is missing or holds another key");
-    let lease =
-        HeldLease { namespace, id: row.id.clone(), generation, token: *token, attempt: row.attempt, progress: None };
+    let lease = ExecutorLeaseRef {
+        namespace,
+        id: row.id.clone(),
+        generation,
+        token: *token,
+        attempt: row.attempt,
+        progress: None,
+    };
     // `sequence` is only echoed in the answer.
-    Outcome { sequence: 0, lease, result: WorkResult::Fail { error } }
+    ReportedOutcome { sequence: 0, lease, result: WorkResult::Fail { error } }
 }

@@ -46,7 +46,7 @@ pub struct PollingWorker {
     pub executor: String,
     /// The time since its last poll ended, or 0 during a poll.
     #[prost(uint32, tag = "2")]
-    pub idle_ms: u32,
+    pub time_without_poll_ms: u32,
     #[prost(uint32, tag = "3")]
     pub handlers: u32,
 }
@@ -59,7 +59,7 @@ impl DispatchLoop {
         }
         for worker in workers {
             let name = PollerName { namespace: waiter.namespace.clone(), executor: worker.executor.into() };
-            let polled_at = now.checked_sub(Duration::from_millis(worker.idle_ms.into())).unwrap_or(now);
+            let polled_at = now.checked_sub(Duration::from_millis(worker.time_without_poll_ms.into())).unwrap_or(now);
             self.pollers.record_poll(polled_at, name, &waiter.topics, worker.handlers);
         }
         self.readiness_waiters.push(PendingWaiter { waiter, yields_until: None });
@@ -69,7 +69,10 @@ impl DispatchLoop {
 
     /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns the time of the next
     /// change that no event causes.
-    pub(super) fn notify_waiters(&mut self, decisions: &mut PendingProposals) -> Result<Option<Uptime>, StoreError> {
+    pub(super) fn notify_waiters(
+        &mut self,
+        pending_proposals: &mut PendingProposals,
+    ) -> Result<Option<Uptime>, StoreError> {
         let mut next_change: Option<Uptime> = None;
         for PendingWaiter { waiter, yields_until } in std::mem::take(&mut self.readiness_waiters) {
             if waiter.reply.is_closed() {
@@ -84,8 +87,8 @@ impl DispatchLoop {
                 let until = yields_until.unwrap_or(now.after(YIELD_FOR));
                 let may_yield = now < until && !self.context.clock.node_clock().is_virtual();
                 // `hello` names the poll's executor, topics and limits.
-                if let Some((hello, poll)) = self.choose_poll(&waiter, polls, may_yield) {
-                    let _ = poll.send(Wakeup::Served(self.take_work(hello, decisions)?));
+                if let Some((hello, wakeup_sender)) = self.choose_poll(&waiter, polls, may_yield) {
+                    let _ = wakeup_sender.send(Wakeup::Served(self.take_work(hello, pending_proposals)?));
                     (readiness, changes_at) = self.readiness_for(&waiter);
                 } else if may_yield && !polls.is_empty() {
                     next_change = next_change.into_iter().chain([until]).min();
@@ -111,12 +114,15 @@ impl DispatchLoop {
         }
         // A worker's rank is the serial number of the last retry that it caused. While the polls may yield, only the
         // lowest rank of all connected workers qualifies.
-        let rank_max = self.pollers.oldest_last_retry(Instant::now(), namespace, topics).filter(|_| may_yield);
-        polls.pop_lowest(|hello| self.pollers.last_retry(namespace, &hello.executor), rank_max.unwrap_or(u64::MAX))
+        let rank_max = self.pollers.lowest_last_retry_number(Instant::now(), namespace, topics).filter(|_| may_yield);
+        polls.pop_lowest_ranked(
+            |hello| self.pollers.last_retry_number(namespace, &hello.executor),
+            rank_max.unwrap_or(u64::MAX),
+        )
     }
 
     /// Returns the readiness of a waiter's topics, and when it may change without an event.
     fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {
-        self.driver.dispatcher.record_waiting_polls(self.now().uptime, &waiter.namespace, &waiter.topics)
+        self.driver.dispatcher.record_polls_and_get_readiness(self.now().uptime, &waiter.namespace, &waiter.topics)
     }
 }

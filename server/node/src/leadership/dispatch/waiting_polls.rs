@@ -67,12 +67,12 @@ impl WaitingPolls {
     }
 
     /// Ends every wait with `None`.
-    pub fn wake_all(&self) {
+    pub fn end_all_waits(&self) {
         self.0.lock().polls.clear();
     }
 
     /// Removes the first of the polls with the lowest rank, unless that rank exceeds `rank_max`.
-    pub(super) fn pop_lowest(&self, rank: impl Fn(&Hello) -> u64, rank_max: u64) -> Option<WaitingPoll> {
+    pub(super) fn pop_lowest_ranked(&self, rank: impl Fn(&Hello) -> u64, rank_max: u64) -> Option<WaitingPoll> {
         let polls = &mut self.0.lock().polls;
         let ranked = polls.iter().map(|(&number, ((hello, _), _))| (rank(hello), number));
         let (_, number) = ranked.min().filter(|&(rank, _)| rank <= rank_max)?;
@@ -123,11 +123,15 @@ mod tests {
     fn polls_leave_by_rank_up_to_a_maximum() {
         let polls = WaitingPolls::default();
         let _waiting = [3, 1, 2].map(|instance| {
-            let mut poll = polls.wait(Hello { instance, ..Hello::default() }, pending()).boxed();
+            let mut poll = polls.wait(Hello { process_or_poll_id: instance, ..Hello::default() }, pending()).boxed();
             assert!((&mut poll).now_or_never().is_none());
             poll
         });
-        let pop = |rank_max| polls.pop_lowest(|hello| hello.instance, rank_max).map(|(hello, _)| hello.instance);
+        let pop = |rank_max| {
+            polls
+                .pop_lowest_ranked(|hello| hello.process_or_poll_id, rank_max)
+                .map(|(hello, _)| hello.process_or_poll_id)
+        };
         assert_eq!([0, 9, 2, 2, 9].map(pop), [None, Some(1), Some(2), None, Some(3)]);
     }
 

@@ -17,10 +17,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use leader::dues::NextEntry;
-use leader::entry::{self, Commands};
+use leader::due_times::NextEntry;
+use leader::entry::{self, EncodedCommands};
 use leader::queue::{FULL_BATCH_BYTES, Limits, Queue, QueuedCommands};
-use scheduler::command::Kind;
+use scheduler::command::CommandKind;
 use scheduler::time::Timestamp;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
@@ -32,7 +32,7 @@ use super::common_level::CommonFeatureLevel;
 use super::leader_clock::LeaderClock;
 use crate::config::ProposerConfig;
 use crate::error::Error;
-use crate::replica::disk::DiskGuard;
+use crate::replica::disk::DiskSpaceMonitor;
 use crate::replica::feed::PublishedState;
 use crate::replica::machine::PartitionMachine;
 use reply::ReplyTo;
@@ -44,7 +44,7 @@ pub struct Proposer(Arc<Shared>);
 struct Shared {
     partition: u32,
     config: ProposerConfig,
-    disk: DiskGuard,
+    disk: DiskSpaceMonitor,
     rounds: Arc<SharedRounds>,
     state: Mutex<ProposerState>,
     wake: Notify,
@@ -89,7 +89,7 @@ pub struct TermContext<'a> {
 ///
 /// The argument is true at the start of a term. Within a term, the result is `None` unless the node's process has just
 /// resumed after it was frozen.
-pub type FindMissedPauses = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<Kind>>> + Send + Sync;
+pub type FindMissedPauses = dyn Fn(bool) -> Option<BoxFuture<'static, Vec<CommandKind>>> + Send + Sync;
 
 impl TermContext<'_> {
     /// Returns the feature level for a new entry. It is never below that of the last applied entry, which may be newer
@@ -101,8 +101,8 @@ impl TermContext<'_> {
 
 impl Proposer {
     /// Creates an empty queue. It rejects all commands until this node leads.
-    pub fn new(partition: u32, config: ProposerConfig, disk: DiskGuard, rounds: Arc<SharedRounds>) -> Proposer {
-        let ProposerConfig { entry_bytes_max, outstanding_max, queue_bytes_max } = config;
+    pub fn new(partition: u32, config: ProposerConfig, disk: DiskSpaceMonitor, rounds: Arc<SharedRounds>) -> Proposer {
+        let ProposerConfig { entry_bytes_max, entries_in_flight_max: outstanding_max, queue_bytes_max } = config;
         let queue = Queue::new(Limits { entry_bytes_max, entries_in_flight_max: outstanding_max, queue_bytes_max });
         let state = Mutex::new(ProposerState {
             queue,
@@ -117,20 +117,24 @@ impl Proposer {
     ///
     /// Fails without any effect if this node does not lead, if the queue or the disk is full, or if the command has a
     /// relative due time while the [leader's clock](super::leader_clock) is held.
-    pub fn propose(&self, kind: Kind) -> Result<PendingReply, Error> {
+    pub fn propose(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         self.propose_with_extra_triggers(kind, 0)
     }
 
     /// Like [`propose`](Self::propose), for a business command that may schedule this many further triggers.
-    pub fn propose_with_extra_triggers(&self, kind: Kind, extra_triggers_max: usize) -> Result<PendingReply, Error> {
+    pub fn propose_with_extra_triggers(
+        &self,
+        kind: CommandKind,
+        extra_triggers_max: usize,
+    ) -> Result<PendingReply, Error> {
         self.0.disk.check_free_space()?;
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Client);
-        self.enqueue(Commands::of(kind).with_room_for_triggers(extra_triggers_max), reply).map(|()| pending)
+        self.enqueue(EncodedCommands::of(kind).with_reserved_generations(extra_triggers_max), reply).map(|()| pending)
     }
 
     /// Like [`propose`](Self::propose), for several commands of one client that go into one entry. They may have at
     /// most [`bulk_bytes_max`](Self::bulk_bytes_max) bytes.
-    pub fn propose_bulk(&self, commands: Commands) -> Result<PendingReplies, Error> {
+    pub fn propose_bulk(&self, commands: EncodedCommands) -> Result<PendingReplies, Error> {
         self.0.disk.check_free_space()?;
         let (reply, pending) = ReplyTo::for_bulk();
         self.enqueue(commands, reply).map(|()| pending)
@@ -143,25 +147,25 @@ impl Proposer {
 
     /// Like [`propose`](Self::propose), for the node's own commands. These tend to free space, so they are accepted
     /// even if the disk is full.
-    pub fn propose_internal(&self, kind: Kind) -> Result<PendingReply, Error> {
+    pub fn propose_internal(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         self.propose_internal_with_extra_triggers(kind, 0)
     }
 
     /// Like [`Self::propose_with_extra_triggers`], for the node's own commands.
     pub fn propose_internal_with_extra_triggers(
         &self,
-        kind: Kind,
+        kind: CommandKind,
         extra_triggers_max: usize,
     ) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        self.enqueue(Commands::of(kind).with_room_for_triggers(extra_triggers_max), reply).map(|()| pending)
+        self.enqueue(EncodedCommands::of(kind).with_reserved_generations(extra_triggers_max), reply).map(|()| pending)
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
     /// starting a [round](leader::rounds) of its own.
-    pub fn propose_deferred(&self, kind: Kind) -> Result<PendingReply, Error> {
+    pub fn propose_deferred(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
-        if self.push(Commands::of(kind), reply)? {
+        if self.push(EncodedCommands::of(kind), reply)? {
             self.0.rounds.defer(self);
         }
         Ok(pending)
@@ -172,15 +176,15 @@ impl Proposer {
         &self.0.rounds
     }
 
-    fn enqueue(&self, commands: Commands, reply: ReplyTo) -> Result<(), Error> {
+    fn enqueue(&self, commands: EncodedCommands, reply: ReplyTo) -> Result<(), Error> {
         let joins_round = self.push(commands, reply)?;
         self.0.rounds.record_call_queued(joins_round.then_some(self));
         Ok(())
     }
 
     /// Queues commands, and returns whether the caller must add this partition to the next round.
-    fn push(&self, commands: Commands, reply: ReplyTo) -> Result<bool, Error> {
-        let (wake, joins_round) = {
+    fn push(&self, commands: EncodedCommands, reply: ReplyTo) -> Result<bool, Error> {
+        let (must_wake_proposer, joins_round) = {
             let mut state = self.0.state.lock();
             match &state.role {
                 PartitionRole::Leading => {}
@@ -192,7 +196,7 @@ impl Proposer {
             if commands.has_relative_due_time() {
                 state.check_clock_not_held()?;
             }
-            if state.queue.is_full(&commands) {
+            if state.queue.lacks_room_for(&commands) {
                 crate::metrics::increment(crate::metrics::OVERLOADED);
                 return Err(Error::Overloaded {
                     what: "the queue of the proposer",
@@ -201,7 +205,7 @@ impl Proposer {
             }
             (state.queue.push(commands, reply), state.queue.try_join_round())
         };
-        if wake {
+        if must_wake_proposer {
             self.0.wake.notify_one();
         }
         Ok(joins_round)
@@ -240,10 +244,10 @@ impl Proposer {
             state.role = PartitionRole::Following { leader: leader.clone() };
         }
         state.clock_hold_reason = None;
-        let rejected = state.queue.clear();
+        let rejected = state.queue.take_all_for_rejection();
         drop(state);
         for waiting in rejected {
-            waiting.reply.fail(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
+            waiting.reply_to.fail(Error::NotLeader { partition: self.0.partition, leader: leader.clone() });
         }
     }
 
@@ -277,9 +281,9 @@ impl Proposer {
                 }
                 match term.published_state.next_entry_needed() {
                     NextEntry::Never => std::future::pending().await,
-                    NextEntry::Soon => rounds.sleep_until(Some(earliest_empty_entry_at)).await,
+                    NextEntry::SoonForInternalWork => rounds.sleep_until(Some(earliest_empty_entry_at)).await,
                     NextEntry::At(at) => {
-                        rounds.expect_firing(self.0.partition, at);
+                        rounds.record_next_firing_time(self.0.partition, at);
                         rounds.sleep_until(Some(earliest_empty_entry_at)).await;
                         term.clock.sleep_until(at).await;
                     }
@@ -291,7 +295,7 @@ impl Proposer {
                 () = time_needs_entry => {
                     let batch = self.0.state.lock().queue.take_batch(rounds.now());
                     // An entry is written anyway, so the deferred commands of all partitions need not wait any longer.
-                    rounds.end_deferral();
+                    rounds.release_deferred_successes();
                     if batch.is_empty() {
                         crate::metrics::increment(crate::metrics::EMPTY_ENTRIES);
                     }
@@ -343,7 +347,7 @@ impl Proposer {
         let mut proposed = Vec::new();
         for kind in missed.await {
             let time = self.0.state.lock().last_timestamp.max(term.published_state.watermark());
-            let payload = entry::encode(time, [Commands::of(kind)].iter(), term.feature_level());
+            let payload = entry::encode(time, [EncodedCommands::of(kind)].iter(), term.feature_level());
             proposed.push(term.group.submit(term.term, payload).await?);
         }
         for pending in proposed {

@@ -12,7 +12,7 @@ use crate::replica::machine::EntryReplies;
 #[derive(Clone, Debug)]
 pub struct AppliedCommand {
     pub reply: Reply,
-    pub index: u64,
+    pub log_index: u64,
     pub time: Timestamp,
 }
 
@@ -106,20 +106,25 @@ pub(super) fn send_replies(
         Ok(proposed) => proposed,
         Err(error) => {
             let error = convert_propose_error(partition, error);
-            return batch.into_iter().for_each(|waiting| waiting.reply.fail(error.clone()));
+            return batch.into_iter().for_each(|waiting| waiting.reply_to.fail(error.clone()));
         }
     };
     let mut replies = replies.into_iter();
-    for QueuedCommands { commands, reply } in batch {
+    for QueuedCommands { commands, reply_to: reply } in batch {
         // If replies are missing, the senders are dropped, and the callers see an unknown outcome.
         if replies.len() < commands.count() {
             return;
         }
         match reply {
             ReplyTo::Client(sender) | ReplyTo::Node(sender) => {
-                drop(sender.send(
-                    replies.next().map(|reply| AppliedCommand { reply, index, time }).ok_or_else(term_ended_error),
-                ));
+                drop(
+                    sender.send(
+                        replies
+                            .next()
+                            .map(|reply| AppliedCommand { reply, log_index: index, time })
+                            .ok_or_else(term_ended_error),
+                    ),
+                );
             }
             ReplyTo::Bulk(sender) => drop(sender.send(Ok(replies.by_ref().take(commands.count()).collect()))),
         }
@@ -131,7 +136,7 @@ pub fn convert_propose_error(partition: u32, error: raft::ProposeError) -> Error
     use raft::ProposeError;
     match error {
         ProposeError::NotLeader { leader } => {
-            Error::NotLeader { partition, leader: leader.map(|leader| leader.endpoint) }
+            Error::NotLeader { partition, leader: leader.map(|leader| leader.client_endpoint) }
         }
         ProposeError::NoQuorum => {
             Error::NoQuorum { partition, reason: "no majority of replicas can be reached".into() }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use leader::rounds::BUSY_ROUND_CALLS;
+use leader::rounds::BUSY_ROUND_CALLS_MIN;
 use parking_lot::Mutex;
 use scheduler::time::Timestamp;
 use tokio::runtime::Handle;
@@ -30,7 +30,7 @@ impl SharedRounds {
     /// entries of a round reach their groups before the first is sent.
     pub fn start(runtime: &Handle) -> Arc<SharedRounds> {
         // After a round with at least this many calls, the next one waits briefly for more.
-        let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS));
+        let state = Mutex::new(leader::rounds::Rounds::new(BUSY_ROUND_CALLS_MIN));
         let rounds =
             Arc::new(SharedRounds { state, started_at: Instant::now(), wake: Notify::new(), runtime: runtime.clone() });
         runtime.spawn(rounds.clone().run());
@@ -66,14 +66,14 @@ impl SharedRounds {
     }
 
     /// Records when a partition will propose its next entry to fire triggers. Deferred successes can wait for it.
-    pub(super) fn expect_firing(&self, partition: u32, at: Timestamp) {
-        self.state.lock().expect_firing(partition, at);
+    pub(super) fn record_next_firing_time(&self, partition: u32, at: Timestamp) {
+        self.state.lock().record_next_firing_time(partition, at);
     }
 
     /// Ends the deferral, and allows no other for a while.
     pub fn suspend_deferrals(&self, now: Timestamp) {
         self.state.lock().suspend_deferrals(now);
-        self.end_deferral();
+        self.release_deferred_successes();
     }
 
     /// Returns whether commands may be deferred: deferrals are not suspended, and a partition of this node will soon
@@ -88,7 +88,7 @@ impl SharedRounds {
     }
 
     /// Lets the partitions with deferred successes propose now.
-    pub fn end_deferral(&self) {
+    pub fn release_deferred_successes(&self) {
         self.update_and_wake(|rounds, _| {
             for proposer in rounds.take_deferred() {
                 proposer.admit_to_round();

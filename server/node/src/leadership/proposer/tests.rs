@@ -6,13 +6,13 @@ use scheduler::reply::Reply;
 use super::*;
 use crate::replica::machine::EntryReplies;
 
-fn cancel(id: &str) -> Kind {
-    Kind::Cancel(Cancel { id: id.into(), ..Default::default() })
+fn cancel(id: &str) -> CommandKind {
+    CommandKind::Cancel(Cancel { id: id.into(), ..Default::default() })
 }
 
 fn proposer(queue_bytes_max: usize) -> Proposer {
-    let config = ProposerConfig { entry_bytes_max: 1_024, outstanding_max: 3, queue_bytes_max };
-    Proposer::new(7, config, DiskGuard::new(0), SharedRounds::start(&tokio::runtime::Handle::current()))
+    let config = ProposerConfig { entry_bytes_max: 1_024, entries_in_flight_max: 3, queue_bytes_max };
+    Proposer::new(7, config, DiskSpaceMonitor::new(0), SharedRounds::start(&tokio::runtime::Handle::current()))
 }
 
 /// Returns the next entry, as if a round began at once.
@@ -27,7 +27,7 @@ fn next(proposer: &Proposer) -> Option<Vec<QueuedCommands<ReplyTo>>> {
 #[tokio::test(start_paused = true)]
 async fn a_stuck_partition_delays_another_by_one_short_hold() {
     let stuck = proposer(1 << 20);
-    let other = Proposer::new(8, stuck.0.config, DiskGuard::new(0), stuck.0.rounds.clone());
+    let other = Proposer::new(8, stuck.0.config, DiskSpaceMonitor::new(0), stuck.0.rounds.clone());
     for (proposer, proposed_at_ms) in [(&stuck, 0), (&other, 1)] {
         proposer.start_leading();
         assert!(proposer.next_batch(0).is_none());
@@ -48,7 +48,7 @@ async fn a_deferred_command_waits_until_the_deferral_is_ended_or_expires() {
         assert!(proposer.next_batch(0).is_none());
         let _awaited = proposer.propose_deferred(cancel("a")).expect("queued");
         if is_ended {
-            proposer.rounds().end_deferral();
+            proposer.rounds().release_deferred_successes();
         }
         proposer.0.wake.notified().await;
         assert_eq!(proposer.next_batch(0).expect("a batch").len(), 1);
@@ -84,7 +84,7 @@ async fn losing_leadership_rejects_the_queued_commands() {
 async fn the_queue_is_bounded_by_bytes() {
     let proposer = proposer(200);
     proposer.start_leading();
-    let big = || Kind::Schedule(Schedule { payload: vec![0; 150].into(), ..Default::default() });
+    let big = || CommandKind::Schedule(Schedule { payload: vec![0; 150].into(), ..Default::default() });
     let kept = proposer.propose(big()).expect("one always fits");
     match proposer.propose(big()) {
         Err(Error::Overloaded { retry_after, .. }) => assert!(!retry_after.is_zero()),
@@ -111,7 +111,7 @@ async fn abandoned_commands_are_dropped_unless_they_are_internal() {
 async fn commands_in_bulk_get_their_own_replies() {
     let proposer = proposer(1 << 20);
     proposer.start_leading();
-    let mut two = Commands::of(cancel("b"));
+    let mut two = EncodedCommands::of(cancel("b"));
     assert!(two.try_push(&Command { kind: Some(cancel("c")) }, proposer.bulk_bytes_max()));
     let first = proposer.propose(cancel("a")).expect("queued");
     let bulk = proposer.propose_bulk(two).expect("queued");
@@ -129,7 +129,7 @@ async fn while_time_is_held_relative_times_are_rejected() {
     let proposer = proposer(1 << 20);
     proposer.start_leading();
     proposer.0.state.lock().clock_hold_reason = Some("clocks differ".into());
-    let schedule = |when| Kind::Schedule(Schedule { when: Some(when), ..Default::default() });
+    let schedule = |when| CommandKind::Schedule(Schedule { when: Some(when), ..Default::default() });
     assert!(matches!(proposer.propose(schedule(When::After(5))), Err(Error::ClockHeld { .. })));
     assert!(proposer.propose(schedule(When::At(5))).is_ok());
 }

@@ -10,25 +10,25 @@ use super::Role;
 /// A right that a key has unless its field `deny` lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Right {
+pub enum DeniableRight {
     /// Reading personal data without masks, and listing the records of more than one customer.
     FullData,
     /// Refunding a gift that was sent, or ignoring the terms when an order is cancelled.
     RefundsBeyondTerms,
 }
 
-impl Right {
+impl DeniableRight {
     /// Returns the name that the keys file uses.
     pub fn name(self) -> &'static str {
         match self {
-            Right::FullData => "full-data",
-            Right::RefundsBeyondTerms => "refunds-beyond-terms",
+            DeniableRight::FullData => "full-data",
+            DeniableRight::RefundsBeyondTerms => "refunds-beyond-terms",
         }
     }
 }
 
 /// Checks the field `deny` of a key's entry, and sorts it. The calls of other roles do not enforce denials.
-pub(super) fn validate_denied_rights(role: Role, mut denied: Vec<Right>) -> Result<Vec<Right>, String> {
+pub(super) fn validate_denied_rights(role: Role, mut denied: Vec<DeniableRight>) -> Result<Vec<DeniableRight>, String> {
     if !denied.is_empty() && role != Role::Support {
         return Err("deny: expected only with the role support".into());
     }

@@ -43,10 +43,10 @@ use tonic::metadata::MetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Request, Status};
 
-pub use denials::Right;
+pub use denials::DeniableRight;
 pub use roles::Role;
 pub use scope::{KeyScope, namespace_or_default};
-pub use shop::{SHOP_CHARS_MAX, shop_of_call};
+pub use shop::{SHOP_CHARS_MAX, shop_from_key_or_request};
 
 use crate::error::Error;
 
@@ -103,7 +103,7 @@ pub struct ApiKey {
     pub role: Role,
     pub scope: KeyScope,
     /// The rights that the key is denied, sorted.
-    pub denied_rights: Vec<Right>,
+    pub denied_rights: Vec<DeniableRight>,
     /// The shop that a key of the role `shop` is bound to, or empty.
     shop: String,
     /// Cancelled when a reload removes the key, changes its secret or role, or narrows its scope. This ends its
@@ -129,7 +129,7 @@ struct RawKey {
     topics: Option<Vec<String>>,
     shop: Option<String>,
     #[serde(default)]
-    deny: Vec<Right>,
+    deny: Vec<DeniableRight>,
 }
 
 impl ApiKeys {
@@ -147,7 +147,7 @@ impl ApiKeys {
     }
 
     /// Returns whether the node has a keys file.
-    pub fn has_file(&self) -> bool {
+    pub fn has_keys_file(&self) -> bool {
         self.0.is_some()
     }
 

@@ -50,10 +50,10 @@ impl Role {
     pub fn may_call(self, path: &str) -> bool {
         match self {
             Role::Node => true,
-            Role::Operator => !is_role_declared("node", path),
+            Role::Operator => !is_role_listed_for_call("node", path),
             Role::Application => Service.may_call(path) || Executor.may_call(path),
             _ => {
-                is_role_declared(self.name(), path)
+                is_role_listed_for_call(self.name(), path)
                     || roles_of_undeclared_method(path).is_some_and(|roles| roles.contains(&self))
             }
         }
@@ -61,13 +61,13 @@ impl Role {
 }
 
 /// Returns whether the declaration of a call lists this role.
-pub fn is_role_declared(role: &str, path: &str) -> bool {
+pub fn is_role_listed_for_call(role: &str, path: &str) -> bool {
     CALLS.iter().any(|call| call.path == path && call.roles.contains(&role))
 }
 
 /// Returns whether a signed-in end user, who has a session token, may call a method.
 pub fn allows_session_token(path: &str) -> bool {
-    is_role_declared("user", path)
+    is_role_listed_for_call("user", path)
         || matches!(path.rsplit('/').next(), Some("WatchGift" | "WatchOrder" | "WatchPlace" | "Leaders"))
             && roles_of_undeclared_method(path).is_some()
 }

@@ -29,12 +29,12 @@ impl KeyScope {
         });
         let scope = KeyScope { namespaces: namespaces.unwrap_or_default(), topics: topics.unwrap_or_default() };
         for namespace in &scope.namespaces {
-            violations.check_namespace("namespaces", namespace.clone());
+            violations.check_namespace_or_default("namespaces", namespace.clone());
         }
         for topic in scope.topics.iter().filter(|topic| *topic != "*") {
             violations.check_topic("topics", topic.strip_suffix('*').unwrap_or(topic));
         }
-        violations.finish(scope).map_err(|error| error.to_string())
+        violations.into_result(scope).map_err(|error| error.to_string())
     }
 
     pub fn allows_namespace(&self, namespace: &str) -> bool {

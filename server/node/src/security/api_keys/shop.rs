@@ -1,6 +1,6 @@
 //! API keys of the role `shop`. Such a key can be *bound* to one shop, and then acts only in that shop's name.
 
-use domain::sale::ShopKey;
+use domain::sale::ShopApiKey;
 
 use super::{ApiKeys, Role};
 use crate::error::Error;
@@ -14,8 +14,8 @@ pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<St
     let Some(shop) = shop else { return Ok(String::new()) };
     let mut violations = Violations::new();
     violations.require(role == Role::Shop, "shop", || "expected only with the role shop".into());
-    let shop = violations.check_name("shop", &shop, 1..=SHOP_CHARS_MAX);
-    violations.finish(shop).map_err(|error| error.to_string())
+    let shop = violations.check_and_normalize_name("shop", &shop, 1..=SHOP_CHARS_MAX);
+    violations.into_result(shop).map_err(|error| error.to_string())
 }
 
 impl ApiKeys {
@@ -24,7 +24,7 @@ impl ApiKeys {
     ///
     /// A forwarded call carries only the id, so the role and the shop come from this node's file. An id that is not in
     /// it is denied: it could be that of a shop key.
-    pub fn key_if_shop_role(&self, id: &str) -> Result<Option<ShopKey>, Error> {
+    pub fn key_if_shop_role(&self, id: &str) -> Result<Option<ShopApiKey>, Error> {
         if id.is_empty() {
             return Ok(None);
         }
@@ -32,21 +32,21 @@ impl ApiKeys {
         let Some(key) = current.as_ref().and_then(|file| file.keys.get(id)) else {
             tracing::warn!(key = id, "a call was denied: its key is not in this node's api.keys_file");
             let why = format!("the key {id} is not in the leader's api.keys_file: give all nodes the same file");
-            return Err(Error::Forbidden { why });
+            return Err(Error::ResourceDenied { why });
         };
-        Ok((key.role == Role::Shop).then(|| ShopKey { id: id.to_owned(), shop: key.shop.clone() }))
+        Ok((key.role == Role::Shop).then(|| ShopApiKey { id: id.to_owned(), shop: key.shop.clone() }))
     }
 }
 
 /// Returns the shop under which a call is recorded. A bound key fills in its own shop, and may name no other.
-pub fn shop_of_call(key: Option<&ShopKey>, requested_shop: &str) -> Result<String, Error> {
-    let Some(ShopKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else {
+pub fn shop_from_key_or_request(key: Option<&ShopApiKey>, requested_shop: &str) -> Result<String, Error> {
+    let Some(ShopApiKey { id, shop }) = key.filter(|key| !key.shop.is_empty()) else {
         return Ok(requested_shop.to_owned());
     };
-    let requested_shop = input::text::normalize_line(requested_shop);
+    let requested_shop = input::text::normalize_single_line(requested_shop);
     if requested_shop.is_empty() || requested_shop == *shop {
         return Ok(shop.clone());
     }
     tracing::warn!(key = id, limit = "shop", "a call was denied");
-    Err(Error::Forbidden { why: format!("the key {id} is limited to the shop {shop:?}") })
+    Err(Error::ResourceDenied { why: format!("the key {id} is limited to the shop {shop:?}") })
 }

@@ -55,7 +55,7 @@ impl Keyring {
     pub fn key_with_hash(&self, namespace: &str, hash: &[u8]) -> Result<PayloadKey, PayloadKeyError> {
         let cached = self.key(namespace)?;
         let key = if cached.hash() == hash { cached } else { self.reload_key(namespace)? };
-        if key.hash() == hash { Ok(key) } else { Err(PayloadKeyError::Different(namespace.to_owned())) }
+        if key.hash() == hash { Ok(key) } else { Err(PayloadKeyError::WrongKey(namespace.to_owned())) }
     }
 
     /// Reads the key from its file, and caches it.
@@ -67,7 +67,7 @@ impl Keyring {
             ErrorKind::InvalidData => PayloadKeyError::Malformed(name()),
             kind => PayloadKeyError::Unreadable(name(), kind),
         })?;
-        let key = FromHex::from_hex(input::text::normalize_ascii(&text))
+        let key = FromHex::from_hex(input::text::fold_lookalikes_and_trim(&text))
             .ok()
             .ok_or_else(|| PayloadKeyError::Malformed(name()))?;
         let key = PayloadKey::new(namespace, key);

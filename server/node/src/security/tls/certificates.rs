@@ -7,11 +7,11 @@ use rustls::ServerConfig;
 use rustls::pki_types::UnixTime;
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use tls::certificate::{NODE_DOMAIN, is_valid_for_host};
+use tls::certificate::{NODE_NAME_SUFFIX, is_valid_for_host};
 use tls::{Connector, Error, Pem, crypto_provider};
 use tokio_rustls::TlsAcceptor;
 
-use super::watched::WatchedFiles;
+use super::watched::ReloadableFromFiles;
 use crate::config::{CertificateFiles, TlsConfig};
 
 const CA_OPTION: &str = "tls.ca_file";
@@ -21,8 +21,8 @@ const PUBLIC_CERTIFICATE_OPTION: &str = "tls.public_certificate_file";
 /// The node's own certificate, and the optional one for a public host name on the client port. An invalid file for one
 /// does not block the renewal of the other.
 pub(super) struct Certificates {
-    own: WatchedFiles<NodeTlsConfigs>,
-    public: Option<Arc<WatchedFiles<PublicCertificate>>>,
+    own: ReloadableFromFiles<NodeTlsConfigs>,
+    public: Option<Arc<ReloadableFromFiles<PublicCertificate>>>,
 }
 
 /// The configurations that are built from the CAs and the node's own certificate.
@@ -31,7 +31,7 @@ pub(super) struct NodeTlsConfigs {
     pub client_acceptor: TlsAcceptor,
     pub connector: Connector,
     /// The name of the CA file in error messages.
-    pub ca_origin: String,
+    pub ca_name_for_errors: String,
     /// Each configuration option, with the Unix time at which the first certificate in its file expires.
     expiry_by_option: [(&'static str, i64); 2],
 }
@@ -47,7 +47,7 @@ impl Certificates {
         let CertificateFiles { certificate, private_key } = &config.node_certificate;
         let shared_public = public.clone();
         let verifies_clients = config.requires_client_certificates;
-        let own = WatchedFiles::open(
+        let own = ReloadableFromFiles::open(
             &[(CERTIFICATE_OPTION, certificate), ("tls.private_key_file", private_key), (CA_OPTION, &config.ca_file)],
             move |files| {
                 NodeTlsConfigs::new(node, [&files[0], &files[1], &files[2]], shared_public.clone(), verifies_clients)
@@ -85,23 +85,23 @@ impl NodeTlsConfigs {
     fn new(
         node: u64,
         [certificate, key, ca]: [&Pem; 3],
-        public: Option<Arc<WatchedFiles<PublicCertificate>>>,
+        public: Option<Arc<ReloadableFromFiles<PublicCertificate>>>,
         verifies_clients: bool,
     ) -> Result<NodeTlsConfigs, Error> {
         let own = certificate.pair_with_private_key(key)?;
-        certificate.verify_node(node, ca, UnixTime::since_unix_epoch(now()))?;
+        certificate.verify_node_certificate(node, ca, UnixTime::since_unix_epoch(now()))?;
         let verifier = WebPkiClientVerifier::builder_with_provider(ca.root_store()?, crypto_provider());
-        let peer_verifier = verifier.clone().build().map_err(|error| ca.error(error))?;
+        let peer_verifier = verifier.clone().build().map_err(|error| ca.error_with_origin(error))?;
         let client_verifier = match verifies_clients {
             // Pages and public calls need no certificate, so a missing one is rejected per call and not in the
             // handshake.
-            true => verifier.allow_unauthenticated().build().map_err(|error| ca.error(error))?,
+            true => verifier.allow_unauthenticated().build().map_err(|error| ca.error_with_origin(error))?,
             false => WebPkiClientVerifier::no_client_auth(),
         };
         let acceptor = |verifier, public| {
             let mut config = ServerConfig::builder_with_provider(crypto_provider())
                 .with_safe_default_protocol_versions()
-                .map_err(|error| certificate.error(error))?
+                .map_err(|error| certificate.error_with_origin(error))?
                 .with_client_cert_verifier(verifier)
                 .with_cert_resolver(Arc::new(CertificateResolver { own: own.clone(), public }));
             config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -115,23 +115,23 @@ impl NodeTlsConfigs {
             peer_acceptor: acceptor(peer_verifier, None)?,
             client_acceptor: acceptor(client_verifier, public)?,
             connector: Connector::new(Some(ca), Some(own))?,
-            ca_origin: ca.origin.clone(),
+            ca_name_for_errors: ca.origin.clone(),
             expiry_by_option: [
-                (CERTIFICATE_OPTION, certificate.earliest_expiry_seconds()?),
-                (CA_OPTION, ca.earliest_expiry_seconds()?),
+                (CERTIFICATE_OPTION, certificate.earliest_expiry_unix_seconds()?),
+                (CA_OPTION, ca.earliest_expiry_unix_seconds()?),
             ],
         })
     }
 }
 
 impl PublicCertificate {
-    fn watch(files: &CertificateFiles) -> Result<WatchedFiles<PublicCertificate>, Error> {
-        WatchedFiles::open(
+    fn watch(files: &CertificateFiles) -> Result<ReloadableFromFiles<PublicCertificate>, Error> {
+        ReloadableFromFiles::open(
             &[(PUBLIC_CERTIFICATE_OPTION, &files.certificate), ("tls.public_private_key_file", &files.private_key)],
             |files| {
                 Ok(PublicCertificate {
                     certified_key: files[0].pair_with_private_key(&files[1])?,
-                    expires_at_seconds: files[0].earliest_expiry_seconds()?,
+                    expires_at_seconds: files[0].earliest_expiry_unix_seconds()?,
                 })
             },
         )
@@ -141,12 +141,12 @@ impl PublicCertificate {
 /// Chooses a certificate by the host name that the caller requests (SNI).
 struct CertificateResolver {
     own: Arc<CertifiedKey>,
-    public: Option<Arc<WatchedFiles<PublicCertificate>>>,
+    public: Option<Arc<ReloadableFromFiles<PublicCertificate>>>,
 }
 
 impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let name = hello.server_name().filter(|name| !name.ends_with(NODE_DOMAIN));
+        let name = hello.server_name().filter(|name| !name.ends_with(NODE_NAME_SUFFIX));
         match (self.public.as_ref().map(|public| public.get()), name) {
             (Some(public), Some(name)) if is_valid_for_host(&public.certified_key.cert[0], name) => {
                 Some(public.certified_key.clone())

@@ -13,7 +13,7 @@ use client::coalescing::CoalescingStream;
 use futures::future::BoxFuture;
 use raft::{AcceptedConnection, Connection, PlainTcp, Transport};
 use tls::HandshakeError;
-use tls::certificate::{node_id_of, node_name};
+use tls::certificate::{node_certificate_name, node_id_of};
 use tokio::io::BufReader;
 use tokio::net::TcpStream;
 
@@ -103,25 +103,27 @@ impl Tls {
             return Ok(AcceptedConnection {
                 stream: Box::new(stream),
                 authenticated_node: None,
-                guard: Some(Box::new(self.plain_peers.register_connection())),
+                transport_drop_guard: Some(Box::new(self.plain_peers.register_connection())),
             });
         };
         let configs = certificates.configs();
         let stream = configs.peer_acceptor.accept(BufReader::with_capacity(READ_BUFFER_BYTES, stream)).await.map_err(
             |error| {
                 let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
-                cause.map(|cause| rejection_error(&tls::explain_rejection(cause, &configs.ca_origin))).unwrap_or(error)
+                cause
+                    .map(|cause| rejection_error(&tls::explain_rejection(cause, &configs.ca_name_for_errors)))
+                    .unwrap_or(error)
             },
         )?;
         let node = node_id_from_certificate(stream.get_ref().1)?;
-        Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: Some(node), guard: None })
+        Ok(AcceptedConnection { stream: Box::new(stream), authenticated_node: Some(node), transport_drop_guard: None })
     }
 
     async fn connect_node(&self, node: u64, address: &str) -> io::Result<Box<dyn Connection>> {
         let stream = PlainTcp.connect(node, address).await?;
         let Some(certificates) = &self.certificates else { return Ok(stream) };
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
-        match certificates.configs().connector.connect(&node_name(node), stream).await {
+        match certificates.configs().connector.connect(&node_certificate_name(node), stream).await {
             Ok(stream) => {
                 // The handshake also accepts a wildcard certificate, which does not identify one node.
                 node_id_from_certificate(stream.get_ref().1)?;

@@ -10,7 +10,7 @@ type Build<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 
 /// The value and its files. Changes are detected by content, because a file that is replaced by a copy or a symbolic
 /// link may keep its modification time.
-pub(super) struct WatchedFiles<T> {
+pub(super) struct ReloadableFromFiles<T> {
     files: Vec<(&'static str, PathBuf)>,
     build: Build<T>,
     current: RwLock<Arc<T>>,
@@ -23,7 +23,7 @@ struct ReloadState {
     error: Option<Error>,
 }
 
-impl<T> WatchedFiles<T> {
+impl<T> ReloadableFromFiles<T> {
     /// Reads the files, each given with the option that names it. `build` receives them in this order.
     pub fn open(
         files: &[(&'static str, &Path)],
@@ -33,7 +33,7 @@ impl<T> WatchedFiles<T> {
         let in_use = read(&files)?;
         let current = RwLock::new(Arc::new(build(&in_use)?));
         let state = Mutex::new(ReloadState { last_read: Ok(in_use.clone()), in_use, error: None });
-        Ok(WatchedFiles { files, build: Box::new(build), current, state })
+        Ok(ReloadableFromFiles { files, build: Box::new(build), current, state })
     }
 
     /// Returns the value that was built from the last valid files.

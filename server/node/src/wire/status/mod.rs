@@ -18,7 +18,7 @@ use tonic_types::pb;
 
 pub use super::reasons::{REASONS, Reason};
 
-use crate::error::{Error, ExceededQuota, Violation, first_violations};
+use crate::error::{Error, ExceededQuota, Violation, first_violations_and_omitted_count};
 use crate::{error_limits, wire};
 
 /// The `ErrorInfo` domain of every reason.
@@ -49,10 +49,10 @@ pub fn from_status_message(status: pb::Status) -> Status {
 /// limits in [`error_limits`].
 pub fn to_status_message(error: Error) -> pb::Status {
     let message = match &error {
-        Error::Domain { refusal, .. } => domain_rejection_text(refusal),
+        Error::BusinessRefused { refusal, .. } => domain_rejection_text(refusal),
         error => error.to_string(),
     };
-    let message = error_limits::shorten(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
+    let message = error_limits::truncate_middle(&message, error_limits::MESSAGE_BYTES_MAX).into_owned();
     let mut details = ErrorDetails::default();
     // Only retryable errors have a delay. The horizon, for how long retries may be needed, is not sent.
     if let Some((_, delay)) = error.retry_horizon_and_delay() {
@@ -60,8 +60,8 @@ pub fn to_status_message(error: Error) -> pb::Status {
     }
     if let Error::Refused { partition, .. }
     | Error::NoSuchTrigger { partition, .. }
-    | Error::Domain { partition, .. }
-    | Error::PaymentNotReached { partition }
+    | Error::BusinessRefused { partition, .. }
+    | Error::PaymentProviderNotReached { partition }
     | Error::NotLeader { partition, .. }
     | Error::LeaderUnreachable { partition }
     | Error::NoQuorum { partition, .. }
@@ -77,15 +77,17 @@ pub fn to_status_message(error: Error) -> pb::Status {
         }
         Error::Refused { partition, refusal } => describe_rejection(partition, refusal, &mut details),
         Error::NoSuchTrigger { .. } | Error::NoSuchTopic { .. } => Reason::NotFound,
-        Error::Domain { refusal, .. } => describe_domain_rejection(refusal, &mut details),
-        Error::PaymentNotReached { .. } => Reason::PaymentNotReached,
+        Error::BusinessRefused { refusal, .. } => describe_domain_rejection(refusal, &mut details),
+        Error::PaymentProviderNotReached { .. } => Reason::PaymentNotReached,
         Error::Unauthenticated { .. } => Reason::Unauthenticated,
-        Error::Denied { role, .. } => {
+        Error::RoleDenied { role, .. } => {
             details.add_metadata("role", role);
             Reason::PermissionDenied
         }
-        Error::Forbidden { .. } | Error::TopicDenied { .. } | Error::RightDenied { .. } => Reason::PermissionDenied,
-        Error::TooManyTries { .. } => Reason::TooManyTries,
+        Error::ResourceDenied { .. } | Error::TopicDenied { .. } | Error::RightDenied { .. } => {
+            Reason::PermissionDenied
+        }
+        Error::TooManyWrongPasswords { .. } => Reason::TooManyTries,
         Error::NotConfigured { .. } => Reason::NotConfigured,
         Error::NoPayloadKey { node, .. } => {
             details.add_metadata("node", node);
@@ -199,7 +201,7 @@ fn format_detail(detail: &domain::Detail) -> String {
 fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetails) -> Reason {
     use domain::Reason as DomainReason;
     let add_states = |details: &mut ErrorDetails| {
-        let (state, wanted) = refusal.state_names();
+        let (state, wanted) = refusal.current_and_target_state_names();
         details.add_metadata("state", state);
         details.add_metadata("wanted", wanted);
     };
@@ -335,12 +337,14 @@ struct ErrorDetails {
 
 impl ErrorDetails {
     fn add_metadata(&mut self, key: &str, value: impl ToString) {
-        self.metadata
-            .insert(key.into(), error_limits::shorten(&value.to_string(), error_limits::DETAIL_BYTES_MAX).into());
+        self.metadata.insert(
+            key.into(),
+            error_limits::truncate_middle(&value.to_string(), error_limits::DETAIL_BYTES_MAX).into(),
+        );
     }
 
     fn add_bad_request(&mut self, violations: Vec<Violation>) {
-        let (violations, omitted) = first_violations(&violations);
+        let (violations, omitted) = first_violations_and_omitted_count(&violations);
         if omitted > 0 {
             self.add_metadata(OMITTED_FIELDS_KEY, omitted);
         }

@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use domain::gift::State;
 use scheduler::lane::Generation;
-use scheduler::reply::{FiringEntry, Outcome};
+use scheduler::reply::{FiringEntry, TriggerStatus};
 use tonic_types::StatusExt;
 
 use super::*;
@@ -13,7 +13,7 @@ fn receipt() -> Receipt {
         generation: Generation::new(5, 0),
         due: Timestamp::from_millis(1_000),
         fired: Some(FiringEntry { time: Timestamp::from_millis(1_001), index: 6 }),
-        outcome: Outcome::Fired,
+        outcome: TriggerStatus::Fired,
         decided_at: Timestamp::from_millis(1_001),
         executor: String::new(),
         attempt: 0,
@@ -90,7 +90,7 @@ fn reasons_are_a_closed_list() {
 #[test]
 fn each_error_has_its_code_reason_and_details() {
     let refused = |refusal| Error::Refused { partition: 2, refusal };
-    let of_domain = |refusal| Error::Domain { partition: 2, refusal };
+    let of_domain = |refusal| Error::BusinessRefused { partition: 2, refusal };
     let cases = [
         (Error::invalid("when", "set"), Code::InvalidArgument, "INVALID_FIELD"),
         (refused(Refusal::NotFound), Code::NotFound, "NOT_FOUND"),
@@ -133,11 +133,11 @@ fn each_error_has_its_code_reason_and_details() {
             Code::ResourceExhausted,
             "TERMINAL_LOCKED",
         ),
-        (Error::PaymentNotReached { partition: 1 }, Code::Unavailable, "PAYMENT_NOT_REACHED"),
+        (Error::PaymentProviderNotReached { partition: 1 }, Code::Unavailable, "PAYMENT_NOT_REACHED"),
         (Error::WrongState { why: "x" }, Code::FailedPrecondition, "WRONG_STATE"),
         (Error::NotConfigured { what: "gift.key_file" }, Code::FailedPrecondition, "NOT_CONFIGURED"),
         (Error::Unauthenticated { why: "x" }, Code::Unauthenticated, "UNAUTHENTICATED"),
-        (Error::Denied { role: "shop", method: "x".into() }, Code::PermissionDenied, "PERMISSION_DENIED"),
+        (Error::RoleDenied { role: "shop", method: "x".into() }, Code::PermissionDenied, "PERMISSION_DENIED"),
         (Error::NotLeader { partition: 0, leader: None }, Code::Unavailable, "NOT_LEADER"),
         (Error::NoQuorum { partition: 0, reason: "x".into() }, Code::Unavailable, "NO_QUORUM"),
         (
@@ -151,8 +151,12 @@ fn each_error_has_its_code_reason_and_details() {
         (Error::ClockNotVirtual, Code::FailedPrecondition, "CLOCK_NOT_VIRTUAL"),
         (Error::ClockHeld { reason: "x".into() }, Code::Unavailable, "CLOCK_HELD"),
         (Error::UpgradeUnfinished { partition: 0 }, Code::Unavailable, "UPGRADE_UNFINISHED"),
-        (of_domain(domain::Refusal::with_reason("SOLD_OUT", "none left", [])), Code::FailedPrecondition, "SOLD_OUT"),
-        (of_domain(domain::Refusal::with_reason("NEWER", "x", [])), Code::FailedPrecondition, "DOMAIN_REFUSED"),
+        (
+            of_domain(domain::Refusal::from_public_reason("SOLD_OUT", "none left", [])),
+            Code::FailedPrecondition,
+            "SOLD_OUT",
+        ),
+        (of_domain(domain::Refusal::from_public_reason("NEWER", "x", [])), Code::FailedPrecondition, "DOMAIN_REFUSED"),
         (Error::UnknownNode { node: 4 }, Code::NotFound, "UNKNOWN_NODE"),
         (Error::MembershipBusy { reason: "x".into() }, Code::Aborted, "MEMBERSHIP_BUSY"),
         (Error::ShuttingDown, Code::Unavailable, "SHUTTING_DOWN"),
@@ -177,7 +181,7 @@ fn every_error_fits_into_trailers_and_a_thousand_into_a_response() {
         let one = |index| Violation { field: format!("days[{index}]"), description: description.into() };
         Error::Invalid((0..2_000).map(one).collect())
     };
-    let of_domain = |refusal| Error::Domain { partition: 2, refusal };
+    let of_domain = |refusal| Error::BusinessRefused { partition: 2, refusal };
     for (error, start, end) in [
         (Error::invalid("zone", &long), "zone: begin", "end"),
         (Error::invalid(&long, "no such field"), "begin", "end: no such field"),

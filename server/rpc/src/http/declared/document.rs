@@ -12,7 +12,7 @@ use utoipa::openapi::OpenApi;
 
 use super::required::RequiredFields;
 use super::{fields_in_path, http_calls, path_parameter_name, path_template, security};
-use crate::calls::describe_method;
+use crate::calls::method_descriptor;
 use crate::routes::{ROUTES, Route, RouteStyle};
 
 const JSON: &str = "application/json";
@@ -23,14 +23,14 @@ const NAMESPACE_DESCRIPTION: &str = "The namespace (tenant). Use `default` if yo
 pub(in crate::http) fn openapi_document() -> OpenApi {
     let methods_with_body = ROUTES.iter().filter(|route| route.has_body()).map(|route| route.grpc_method);
     let methods = http_calls().map(|call| call.path).chain(methods_with_body);
-    let requests = methods.map(|path| describe_method(path).input()).collect();
+    let requests = methods.map(|path| method_descriptor(path).input()).collect();
     let mut schemas = Schemas { by_name: Map::new(), required: RequiredFields::new(requests) };
     schemas.add_batch_response("Schedule");
     schemas.add_batch_response("Cancel");
     let mut paths = problem_paths();
     let mut tags = Vec::new();
     for call in http_calls() {
-        let method = describe_method(call.path);
+        let method = method_descriptor(call.path);
         let service = method.parent_service();
         let tag = openapi_tag(&method);
         if !tags.iter().any(|known: &Value| known["name"] == tag) {
@@ -74,7 +74,7 @@ fn new_operation(id: &str, tag: &str, description: &str, parameters: &[Value]) -
 
 /// Returns a [`new_operation`] with the tag, the comment and the credentials of a gRPC method.
 fn method_operation(id: &str, method_path: &str, parameters: &[Value]) -> Value {
-    let method = describe_method(method_path);
+    let method = method_descriptor(method_path);
     let description = proto_comment(method.parent_file().file_descriptor_proto(), method.path());
     let mut operation = new_operation(id, &openapi_tag(&method), &description, parameters);
     operation["security"] = security::accepted_schemes(method_path);
@@ -95,7 +95,7 @@ fn problem_paths() -> Value {
 }
 
 fn handwritten_operation(route: &Route, schemas: &mut Schemas) -> Value {
-    let method = describe_method(route.grpc_method);
+    let method = method_descriptor(route.grpc_method);
     let mut operation = method_operation(route.operation_id, route.grpc_method, &handwritten_parameters(route));
     if route.has_body() {
         operation["requestBody"] = request_body(&schemas.message_ref(&method.input()));
@@ -104,8 +104,8 @@ fn handwritten_operation(route: &Route, schemas: &mut Schemas) -> Value {
     let responses = &mut operation["responses"];
     match route.style {
         RouteStyle::WebSocket => responses["101"] = json!({ "description": "The connection is now a WebSocket." }),
-        RouteStyle::Events => responses["200"] = events(schemas.message_ref(&method.output())),
-        RouteStyle::RecordEvents => {
+        RouteStyle::ServerSentEvents => responses["200"] = events(schemas.message_ref(&method.output())),
+        RouteStyle::ServerSentRecords => {
             // Each event is the record in the response's first field, not the whole response.
             responses["200"] = events(schemas.field_schema(&method.output().get_field(1).expect("a record")));
             responses["204"] = json!({ "description": "The client has already received the last event." });
@@ -129,7 +129,7 @@ fn handwritten_parameters(route: &Route) -> Vec<Value> {
         parameters.push(header);
     }
     parameters.extend((route.query_parameters)().iter().map(|parameter| json!(parameter)));
-    if matches!(route.style, RouteStyle::Query | RouteStyle::Body) {
+    if matches!(route.style, RouteStyle::RequestInQuery | RouteStyle::RequestInBody) {
         parameters.push(timeout_header());
     }
     parameters
@@ -148,8 +148,8 @@ fn declared_operation(call: &Call, method: &MethodDescriptor, schemas: &mut Sche
             find_field(message, field).and_then(|field| field.kind().as_message().cloned()).unwrap_or(message.clone())
         }
     };
-    let id = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
-    let mut operation = method_operation(&id, call.path, &parameters);
+    let operation_id = if call.operation.is_empty() { snake_case(call.name) } else { call.operation.to_owned() };
+    let mut operation = method_operation(&operation_id, call.path, &parameters);
     let success = schemas.message_ref(&body_message(&response, call.response_body));
     let responses = &mut operation["responses"];
     responses["200"] = response_with("Success, or the replayed response to a retry.", JSON, &success);

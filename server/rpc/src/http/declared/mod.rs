@@ -1,5 +1,6 @@
 //! Serves the calls that the .proto files declare (see [`crate::calls`]) over HTTP/JSON: their routes, headers and
-//! responses. Here, a [`Call`] is such a declaration, and `node::call::Call` is the context of one request.
+//! responses. Here, a [`CallContext`] is such a declaration, and `node::call::CallContext` is the context of one
+//! request.
 //!
 //! `request` builds the request message. `document` builds the OpenAPI document, with its `required` fields and
 //! `security` schemes.
@@ -164,7 +165,7 @@ async fn handle_request(
         request.set_text_field("token", &token);
     }
     let id = apply_idempotency_key(call, &mut request, key)?;
-    let handle = async |message, call: node::call::Call| {
+    let handle = async |message, call: node::call::CallContext| {
         api.gateway.answer(&handler, &head.caller, head.address, message, call.with_trace(head.trace)).await
     };
     let answer = api.answer_within_deadline(call.name, head.timeout, request.into_bytes().into(), handle).await;
@@ -254,7 +255,7 @@ fn http_field_name(call: &Call, field: &str) -> String {
     let Ok(mut message) = protojson::message_descriptor(call.request) else { return field.to_owned() };
     let mut rest = field;
     if let Some(inside_body) = field.strip_prefix(call.body).and_then(|field| field.strip_prefix('.'))
-        && let Some(body) = message_in_field(&message, call.body)
+        && let Some(body) = message_type_of_field(&message, call.body)
     {
         message = body;
         rest = inside_body;
@@ -283,7 +284,7 @@ fn internal_problem(error: impl ToString) -> Problem {
 }
 
 /// Returns the descriptor of the message in a field.
-fn message_in_field(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
+fn message_type_of_field(message: &MessageDescriptor, field: &str) -> Option<MessageDescriptor> {
     message.get_field_by_name(field)?.kind().as_message().cloned()
 }
 

@@ -13,7 +13,7 @@ use protojson::prost_reflect::{Kind, MessageDescriptor};
 use protojson::{Document, EncodedMessage, Error as JsonError, Member, RawJson, find_field};
 
 use super::{
-    PathParams, fields_in_path, http_calls, internal_problem, message_in_field, path_parameter_name, path_template,
+    PathParams, fields_in_path, http_calls, internal_problem, message_type_of_field, path_parameter_name, path_template,
 };
 use crate::http::Problem;
 use crate::http::json::check_matches_path;
@@ -29,7 +29,7 @@ pub(super) fn build(
     let body = Document::parse(body)?;
     let query = parse_query_parameters(call, &descriptor, query)?;
     let query = query.iter().map(|(name, value)| (Cow::from(name), value.json()));
-    let (mut request, mut record) = match message_in_field(&descriptor, call.body) {
+    let (mut request, mut record) = match message_type_of_field(&descriptor, call.body) {
         None => (EncodedMessage::from_json_members(call.request, body.json().members()?.chain(query))?, None),
         Some(record_type) => {
             // The body may mix fields of the request, such as expectedVersion, with those of its record.

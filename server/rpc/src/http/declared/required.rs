@@ -68,11 +68,11 @@ pub(super) struct RequiredFields {
 
 impl RequiredFields {
     /// Takes the request messages of all operations.
-    pub(super) fn new(mut pending: Vec<MessageDescriptor>) -> RequiredFields {
+    pub(super) fn new(mut unvisited_messages: Vec<MessageDescriptor>) -> RequiredFields {
         let mut in_requests = BTreeSet::new();
-        while let Some(message) = pending.pop() {
+        while let Some(message) = unvisited_messages.pop() {
             if in_requests.insert(message.full_name().to_owned()) {
-                pending.extend(message.fields().filter_map(|field| field.kind().as_message().cloned()));
+                unvisited_messages.extend(message.fields().filter_map(|field| field.kind().as_message().cloned()));
             }
         }
         RequiredFields { in_requests }

@@ -21,7 +21,7 @@ pub(super) fn schemes() -> Value {
 pub(super) fn accepted_schemes(method: &str) -> Value {
     if takes_line_token(method) {
         json!([{ "bearer": [] }, { "lineToken": [] }, { "lineTokenInQuery": [] }])
-    } else if roles::is_role_declared("public", method) {
+    } else if roles::is_role_listed_for_call("public", method) {
         // An empty requirement makes authentication optional.
         json!([{ "bearer": [] }, {}])
     } else {

@@ -45,7 +45,7 @@ impl Field {
     }
 
     /// Parses a name or a number.
-    pub fn parse_value(&self, text: &str) -> Result<i16, String> {
+    pub fn parse_name_or_number(&self, text: &str) -> Result<i16, String> {
         match self.names.first() {
             Some(name) => self.value_of_name(text).map_or_else(
                 || parse_number_in_range(text, self.min..=self.max, &format!("a name such as {name}, or a number")),

@@ -82,7 +82,7 @@ impl Cron {
 
     /// Returns the times of a matching day, in order.
     pub fn times(&self) -> Vec<Time> {
-        self.pattern.times().collect()
+        self.pattern.times_of_day().collect()
     }
 
     /// Returns whether the rule matches every hour of the day.
@@ -112,7 +112,7 @@ impl Cron {
             let with_seconds = format!("0 {}", fields.join(" "));
             for other in [Dialect::Spring, Dialect::Quartz] {
                 if let Some(other_pattern) =
-                    other.parse(&with_seconds).ok().filter(|pattern| !pattern.has_same_dates(&self.pattern))
+                    other.parse(&with_seconds).ok().filter(|pattern| !pattern.has_same_occurrences(&self.pattern))
                 {
                     warnings.push(format!(
                         "five fields are a UNIX rule, which means {:?}. In {other} they mean {:?}; for that, write \
@@ -173,7 +173,7 @@ fn infer_dialect_and_parse(rule: &str) -> Result<(Dialect, Pattern), String> {
         1 if rule.trim().starts_with('@') => parse_as(Dialect::Unix),
         5 => parse_as(Dialect::Unix),
         6 => match (spring::parse(rule), quartz::parse(rule)) {
-            (Ok(spring), Ok(quartz)) if !spring.has_same_dates(&quartz) => Err(format!(
+            (Ok(spring), Ok(quartz)) if !spring.has_same_occurrences(&quartz) => Err(format!(
                 "{rule:?} means {:?} in SPRING, but {:?} in QUARTZ; {SET_DIALECT_ADVICE} to one of them",
                 words::describe(&spring),
                 words::describe(&quartz),

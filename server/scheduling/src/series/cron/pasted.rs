@@ -20,7 +20,7 @@ pub fn extract_fields(text: &str) -> Result<(String, Option<Dialect>), String> {
     if text.trim().eq_ignore_ascii_case("@reboot") {
         return Err("@reboot has no dates; to run a job once, schedule a trigger instead of a series".into());
     }
-    if let Some(fields) = arguments(text, "cron") {
+    if let Some(fields) = arguments_of_call(text, "cron") {
         return match fields.split_whitespace().count() {
             // EventBridge has no field for seconds.
             6 => Ok((format!("0 {fields}"), Some(Dialect::Quartz))),
@@ -32,7 +32,7 @@ pub fn extract_fields(text: &str) -> Result<(String, Option<Dialect>), String> {
     if text.contains("${") {
         return Err(format!("{text:?} has a placeholder; expected the value of that property"));
     }
-    match arguments(text, "@Scheduled") {
+    match arguments_of_call(text, "@Scheduled") {
         Some(arguments) => Ok((annotation_rule(arguments)?.to_owned(), Some(Dialect::Spring))),
         None => Ok((text.to_owned(), None)),
     }
@@ -57,7 +57,7 @@ pub fn parse_interval_seconds(text: &str) -> Option<Result<u32, String>> {
         let seconds = seconds.filter(|seconds| (1..=INTERVAL_S_MAX).contains(seconds));
         return Some(seconds.ok_or_else(|| format!("{expected}, got {text:?}")));
     }
-    let words = arguments(&bare, "rate")?;
+    let words = arguments_of_call(&bare, "rate")?;
     let seconds = words.split_once(' ').and_then(|(count, unit)| {
         let unit_s = match unit.trim() {
             "minute" | "minutes" => 60,
@@ -90,7 +90,7 @@ fn attribute<'a>(arguments: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Returns the text between the parentheses of `name(…)`.
-fn arguments<'a>(text: &'a str, name: &str) -> Option<&'a str> {
+fn arguments_of_call<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (before, rest) = text.split_once('(')?;
     let inside = rest.trim_end().strip_suffix(')')?;
     before.trim().eq_ignore_ascii_case(name).then_some(inside.trim())

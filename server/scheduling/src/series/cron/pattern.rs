@@ -30,9 +30,9 @@ pub enum MonthDay {
     /// Like `NearestWeekday`, but without a match if the day is a Sunday that ends the month.
     NearestWeekdayOrSkip(i16),
     /// This many days before the last day.
-    BeforeLast(i16),
+    DaysBeforeLast(i16),
     /// Like `NearestWeekday`, for this many days before the last day.
-    NearestWeekdayBeforeLast(i16),
+    WeekdayNearestDaysBeforeLast(i16),
 }
 
 /// An item of the weekday field. Monday is 1, and Sunday is 7.
@@ -53,7 +53,7 @@ impl Pattern {
     }
 
     /// Returns the times of a matching day, in order.
-    pub fn times(&self) -> impl Iterator<Item = Time> {
+    pub fn times_of_day(&self) -> impl Iterator<Item = Time> {
         self.hours.iter().flat_map(move |hour| {
             self.minutes.iter().flat_map(move |minute| {
                 self.seconds.iter().map(move |second| Time::constant(*hour as i8, *minute as i8, *second as i8, 0))
@@ -62,7 +62,7 @@ impl Pattern {
     }
 
     /// Returns whether two patterns match the same days and times of day. Both must match every year.
-    pub fn has_same_dates(&self, other: &Pattern) -> bool {
+    pub fn has_same_occurrences(&self, other: &Pattern) -> bool {
         // These 28 years contain every combination of a year's length and its first weekday.
         let mut days = Date::constant(2001, 1, 1).series(1.day()).take_while(|day| day.year() <= 2028);
         self == other
@@ -89,8 +89,8 @@ impl MonthDay {
             MonthDay::Number(number) => day == number,
             MonthDay::NearestWeekday(number) => nearest(number, false),
             MonthDay::NearestWeekdayOrSkip(number) => nearest(number, true),
-            MonthDay::BeforeLast(offset) => day == last - offset,
-            MonthDay::NearestWeekdayBeforeLast(offset) => nearest(last - offset, false),
+            MonthDay::DaysBeforeLast(offset) => day == last - offset,
+            MonthDay::WeekdayNearestDaysBeforeLast(offset) => nearest(last - offset, false),
         }
     }
 }

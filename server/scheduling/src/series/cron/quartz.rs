@@ -76,7 +76,7 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
     } else if is_all {
         (field.min, field.max)
     } else {
-        let start = field.parse_value(range)?;
+        let start = field.parse_name_or_number(range)?;
         (start, if step.is_some() { field.max } else { start })
     };
     match step {
@@ -94,8 +94,8 @@ fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
         None => (day == "L").then_some(0),
     };
     Ok(match (offset, is_nearest) {
-        (Some(offset), true) => vec![MonthDay::NearestWeekdayBeforeLast(offset)],
-        (Some(offset), false) => vec![MonthDay::BeforeLast(offset)],
+        (Some(offset), true) => vec![MonthDay::WeekdayNearestDaysBeforeLast(offset)],
+        (Some(offset), false) => vec![MonthDay::DaysBeforeLast(offset)],
         (None, true) => vec![MonthDay::NearestWeekday(DAY.parse_number(day)?)],
         (None, false) => parse_values(&DAY, item)?.into_iter().map(MonthDay::Number).collect(),
     })
@@ -109,10 +109,10 @@ fn parse_weekday_item(item: &str) -> Result<Vec<WeekDay>, String> {
         // Alone, it is the last day of the week.
         Ok(vec![WeekDay::Every(to_monday_first(7))])
     } else if let Some(weekday) = item.strip_suffix('L') {
-        Ok(vec![WeekDay::Last(to_monday_first(WEEKDAY.parse_value(weekday)?))])
+        Ok(vec![WeekDay::Last(to_monday_first(WEEKDAY.parse_name_or_number(weekday)?))])
     } else if let Some((weekday, nth)) = item.split_once('#') {
         Ok(vec![WeekDay::Nth {
-            weekday: to_monday_first(WEEKDAY.parse_value(weekday)?),
+            weekday: to_monday_first(WEEKDAY.parse_name_or_number(weekday)?),
             nth: parse_number_in_range(nth, 1..=5, "a week")?,
         }])
     } else {

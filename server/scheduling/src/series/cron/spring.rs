@@ -38,10 +38,10 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
         // The week starts on Monday, so `*/2` is Monday, Wednesday, Friday and Sunday.
         (if is_weekday { 1 } else { field.min }, field.max)
     } else if let Some((start, end)) = range.split_once('-') {
-        let start = field.parse_value(start)?;
-        (if is_weekday && start == 7 { 0 } else { start }, field.parse_value(end)?)
+        let start = field.parse_name_or_number(start)?;
+        (if is_weekday && start == 7 { 0 } else { start }, field.parse_name_or_number(end)?)
     } else {
-        let start = field.parse_value(range)?;
+        let start = field.parse_name_or_number(range)?;
         (start, if step.is_some() { field.max } else { start })
     };
     Ok(field.expand_range(start, end, step.unwrap_or(1)))
@@ -50,11 +50,11 @@ fn parse_values(field: &Field, item: &str) -> Result<Vec<i16>, String> {
 /// Parses an item of the day field. `L` is the last day, `L-3` three days before it, and `W` the nearest weekday.
 fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
     let day = if item == "L" {
-        MonthDay::BeforeLast(0)
+        MonthDay::DaysBeforeLast(0)
     } else if item == "LW" {
-        MonthDay::NearestWeekdayBeforeLast(0)
+        MonthDay::WeekdayNearestDaysBeforeLast(0)
     } else if let Some(offset) = item.strip_prefix("L-") {
-        MonthDay::BeforeLast(parse_number_in_range(offset, 1..=30, "an offset")?)
+        MonthDay::DaysBeforeLast(parse_number_in_range(offset, 1..=30, "an offset")?)
     } else if let Some(day) = item.strip_suffix('W') {
         match DAY.parse_number(day)? {
             // Such a day may be a Sunday that ends the month, and the rule then has no match in that month.
@@ -69,7 +69,7 @@ fn parse_day_item(item: &str) -> Result<Vec<MonthDay>, String> {
 
 /// Parses an item of the weekday field. `FRIL` is the last Friday of the month, and `FRI#2` the second.
 fn parse_weekday_item(item: &str) -> Result<Vec<WeekDay>, String> {
-    let value = |text| WEEKDAY.parse_value(text).map(sunday_as_seven);
+    let value = |text| WEEKDAY.parse_name_or_number(text).map(sunday_as_seven);
     if let Some(weekday) = item.strip_suffix('L') {
         Ok(vec![WeekDay::Last(value(weekday)?)])
     } else if let Some((weekday, nth)) = item.split_once('#') {

@@ -50,9 +50,12 @@ fn expand_wrapping_ranges(field: &Field, text: &str) -> String {
         let (range, step) = split_step(item).ok().filter(|(_, step)| *step != Some(0))?;
         let (start, end) = range.split_once('-')?;
         // As the start of a range, croner's SUN is 0.
-        let start =
-            if *field == WEEKDAY && start.eq_ignore_ascii_case("SUN") { 0 } else { field.parse_value(start).ok()? };
-        let end = field.parse_value(end).ok().filter(|end| *end < start)?;
+        let start = if *field == WEEKDAY && start.eq_ignore_ascii_case("SUN") {
+            0
+        } else {
+            field.parse_name_or_number(start).ok()?
+        };
+        let end = field.parse_name_or_number(end).ok().filter(|end| *end < start)?;
         let values = field.expand_range(start, end, step.unwrap_or(1));
         Some(values.iter().map(|value| format!("{value}{nth}")).collect::<Vec<_>>().join(","))
     };
@@ -75,9 +78,12 @@ fn to_pattern(parsed: &CronPattern) -> Pattern {
             // The "nearest weekday" is the closest day from Monday to Friday, as in `15W`.
             .chain(days(NEAREST_WEEKDAY_FLAG).map(MonthDay::NearestWeekday))
             // Zero days before the last day is the last day of the month itself.
-            .chain(parsed.days.is_feature_enabled(LAST_FLAG).then_some(MonthDay::BeforeLast(0)))
+            .chain(parsed.days.is_feature_enabled(LAST_FLAG).then_some(MonthDay::DaysBeforeLast(0)))
             .chain(
-                parsed.days.is_feature_enabled(NEAREST_WEEKDAY_FLAG).then_some(MonthDay::NearestWeekdayBeforeLast(0)),
+                parsed
+                    .days
+                    .is_feature_enabled(NEAREST_WEEKDAY_FLAG)
+                    .then_some(MonthDay::WeekdayNearestDaysBeforeLast(0)),
             )
             .collect(),
         months: signed(parsed.months.values()).collect(),

@@ -27,7 +27,7 @@ fn describe_times(pattern: &Pattern) -> String {
     let has_seconds = seconds.iter().any(|second| *second != 0);
     if seconds.len() * minutes.len() * hours.len() <= LISTED_TIMES_MAX {
         let format = if has_seconds { "%H:%M:%S" } else { "%H:%M" };
-        let times: Vec<String> = pattern.times().map(|time| time.strftime(format).to_string()).collect();
+        let times: Vec<String> = pattern.times_of_day().map(|time| time.strftime(format).to_string()).collect();
         return format!("at {}", join(&times, "and"));
     }
     let is_hourly = hours.len() == 24;
@@ -103,9 +103,9 @@ fn describe_month_days(pattern: &Pattern, conjunction: &str) -> String {
             MonthDay::NearestWeekdayOrSkip(day) => {
                 items.push(format!("the weekday nearest to day {day} (unless that is a Sunday that ends the month)"));
             }
-            MonthDay::BeforeLast(offset) => items.push(before_last(offset)),
-            MonthDay::NearestWeekdayBeforeLast(0) => items.push("the last weekday of the month".to_owned()),
-            MonthDay::NearestWeekdayBeforeLast(offset) => {
+            MonthDay::DaysBeforeLast(offset) => items.push(before_last(offset)),
+            MonthDay::WeekdayNearestDaysBeforeLast(0) => items.push("the last weekday of the month".to_owned()),
+            MonthDay::WeekdayNearestDaysBeforeLast(offset) => {
                 items.push(format!("the weekday nearest to {}", before_last(offset)))
             }
         }

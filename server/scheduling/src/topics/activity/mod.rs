@@ -10,10 +10,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use node::call::Call;
+use node::call::CallContext;
 use node::cluster::queries::NodeQuery;
 use node::error::Error;
-use node::leadership::activity::{self, ActivitySummary, RecentActivity};
+use node::leadership::activity::{self, NodeActivitySummary, RecentActivity};
 use node::leadership::dispatch::{self, ActivityRequest};
 use node::partition::{Partition, backlog};
 use node::{Node, wire};
@@ -33,8 +33,8 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(700);
 const ERROR_GROUPS_MAX: usize = 20;
 
 pub(super) fn register_queries(node: &Node) {
-    node.queries().serve_node_query::<TopicActivityQuery>(node.partitions().to_vec());
-    node.queries().serve_node_query::<RecentActivityQuery>(node.partitions().to_vec());
+    node.queries().register_node_query::<TopicActivityQuery>(node.partitions().to_vec());
+    node.queries().register_node_query::<RecentActivityQuery>(node.partitions().to_vec());
 }
 
 /// The recent work of topics.
@@ -46,10 +46,10 @@ pub(crate) struct ActivityByTopic {
 }
 
 /// Returns the recent work of the topics in a namespace, or in all for `*`.
-pub(crate) async fn recent_by_topic(node: &Node, namespace: &str, call: Call) -> ActivityByTopic {
+pub(crate) async fn recent_by_topic(node: &Node, namespace: &str, call: CallContext) -> ActivityByTopic {
     let query = RecentActivityQuery { namespace: namespace.into(), now_ms: node.current_time().as_millis() };
     let (responses, partial) = query_all_nodes(node, query, call).await;
-    let mut sums = BTreeMap::<_, ActivitySummary>::new();
+    let mut sums = BTreeMap::<_, NodeActivitySummary>::new();
     for summary in responses.into_iter().flat_map(|response| response.topics) {
         sums.entry((summary.namespace.clone(), summary.topic.clone())).or_default().add(summary);
     }
@@ -64,7 +64,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         &self,
         namespace: &str,
         message: v1::GetTopicActivityRequest,
-        call: Call,
+        call: CallContext,
     ) -> Result<v1::GetTopicActivityResponse, Error> {
         settings::check_topic_name(namespace, &message.name)?;
         let now = self.node.current_time();
@@ -85,7 +85,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
                     // Each error text has a list of its own, so the limit of one entry drops nothing.
                     error.add_to(sum, 1);
                 }
-                activity::insert_minute(&mut minutes, minute);
+                activity::insert_or_merge_minute(&mut minutes, minute);
             }
         }
         let mut errors: Vec<ErrorCount> = errors.into_values().flatten().collect();
@@ -145,7 +145,7 @@ fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::T
 }
 
 /// Returns the responses of all nodes, and whether one is missing.
-async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: Call) -> (Vec<Q::Response>, bool) {
+async fn query_all_nodes<Q: NodeQuery + Clone>(node: &Node, query: Q, call: CallContext) -> (Vec<Q::Response>, bool) {
     let members = node.raft().members();
     let unreachable = node.unreachable_members();
     let mut queries = Vec::new();
@@ -198,11 +198,11 @@ impl NodeQuery for TopicActivityQuery {
         first_partition: Partition,
     ) -> Result<NodeTopicActivity, Error> {
         let executors: Vec<_> = partitions.iter().map(|partition| self.executors(partition)).collect();
-        let ((), executors) = tokio::join!(sampling::collect_activity(&partitions), join_all(executors));
+        let ((), executors) = tokio::join!(sampling::move_counts_into_history(&partitions), join_all(executors));
         // All partitions of a node share one history.
-        let history = first_partition.activity();
+        let history = first_partition.node_activity_history();
         let (from, minutes) =
-            history.complete_minutes(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
+            history.minutes_without_gaps(&self.namespace, &self.topic, Timestamp::from_millis(self.now_ms));
         Ok(NodeTopicActivity {
             minutes,
             retained_from_ms: from.as_millis(),
@@ -228,12 +228,12 @@ impl TopicActivityQuery {
         let sessions = dispatch_status?.dispatcher.sessions;
         // A worker that polls other topics meanwhile may still hold work of this one.
         let serves = |session: &&SessionStatus| {
-            let is_subscribed = session.subscribed.iter().any(|name| **name == self.topic);
+            let is_subscribed = session.subscribed_topics.iter().any(|name| **name == self.topic);
             *session.namespace == self.namespace
                 && (is_subscribed || leases_by_executor.contains_key(&session.executor))
         };
         let executor = |session: &SessionStatus| v1::TopicExecutor {
-            name: process::process_name(&session.executor, &session.subscribed).into(),
+            name: process::name_without_pool_suffix(&session.executor, &session.subscribed_topics).into(),
             outstanding: leases_by_executor.get(&session.executor).copied().unwrap_or(0),
             partitions: 1,
             polls: dispatch::is_poller(session),
@@ -256,7 +256,7 @@ struct RecentActivityQuery {
 #[derive(prost::Message)]
 struct TopicSummaries {
     #[prost(message, repeated, tag = "1")]
-    topics: Vec<ActivitySummary>,
+    topics: Vec<NodeActivitySummary>,
 }
 
 impl NodeQuery for RecentActivityQuery {
@@ -265,8 +265,8 @@ impl NodeQuery for RecentActivityQuery {
     type State = Vec<Partition>;
 
     async fn run(self, partitions: Arc<Vec<Partition>>, first_partition: Partition) -> Result<TopicSummaries, Error> {
-        sampling::collect_activity(&partitions).await;
+        sampling::move_counts_into_history(&partitions).await;
         let is_wanted = |namespace: &str| [EVERY_NAMESPACE, namespace].contains(&self.namespace.as_str());
-        Ok(TopicSummaries { topics: first_partition.activity().summaries(is_wanted) })
+        Ok(TopicSummaries { topics: first_partition.node_activity_history().summaries(is_wanted) })
     }
 }

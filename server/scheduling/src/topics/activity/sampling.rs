@@ -38,19 +38,19 @@ pub(crate) async fn run_sampling(node: Node) {
         sample_number = now.as_millis() / BACKLOG_SAMPLE_INTERVAL_MS;
         let samples = node.partitions().iter().zip(&mut topics_to_sample);
         let samples: Vec<_> = samples.map(|(partition, watched)| sample_waiting(partition, watched, now)).collect();
-        tokio::join!(collect_activity(node.partitions()), join_all(samples));
+        tokio::join!(move_counts_into_history(node.partitions()), join_all(samples));
         // All partitions of a node share one history.
-        node.partitions()[0].activity().trim(now);
+        node.partitions()[0].node_activity_history().trim(now);
     }
 }
 
 /// Moves the per-minute counts of this node's dispatchers into the history.
-pub(super) async fn collect_activity(partitions: &[Partition]) {
+pub(super) async fn move_counts_into_history(partitions: &[Partition]) {
     let mut collecting = Vec::new();
     for partition in partitions {
         collecting.push(async {
             partition
-                .activity()
+                .node_activity_history()
                 .record(ask_dispatcher(partition, ActivityRequest::TakeActivity).await.unwrap_or_default());
         });
     }
@@ -63,7 +63,7 @@ pub(super) async fn ask_dispatcher<T>(
     request: impl FnOnce(oneshot::Sender<T>) -> ActivityRequest,
 ) -> Option<T> {
     let dispatcher = partition.dispatcher()?;
-    let response = dispatcher.ask(partition.number(), |reply| DispatchEvent::Activity(request(reply)));
+    let response = dispatcher.send_and_await_reply(partition.number(), |reply| DispatchEvent::Activity(request(reply)));
     tokio::time::timeout(DISPATCHER_TIMEOUT, response).await.ok().flatten()
 }
 
@@ -73,14 +73,16 @@ async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<T
     let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
     topics_to_sample.extend(in_flight.keys());
     let replica = partition.replica_if_leader().filter(|_| !topics_to_sample.is_empty())?;
-    let not_due = replica.with_wheel(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
+    let not_due =
+        replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
     let (not_due, topics, snapshot) = tokio::time::timeout(DISPATCHER_TIMEOUT, not_due).await.ok()?.ok()?;
     let count = |rows: &dyn Read| {
         let mut due = BTreeMap::<TopicId, u64>::new();
         for lane in topics_to_sample.iter().flat_map(|topic| Class::DELIVERABLE.map(|class| LaneId::new(*topic, class)))
         {
-            let (live, _) = read::unfinished_and_completed_counts(rows, lane)?;
-            *due.entry(lane.topic()).or_default() += live.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
+            let (unfinished, _) = read::unfinished_and_completed_counts(rows, lane)?;
+            *due.entry(lane.topic()).or_default() +=
+                unfinished.saturating_sub(not_due.get(&lane).copied().unwrap_or(0));
         }
         Ok(due)
     };
@@ -89,7 +91,7 @@ async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<T
             _ if due == 0 => _ = topics_to_sample.remove(&id),
             (0, _) | (_, None) => {}
             (waiting, Some(topic)) => {
-                partition.activity().record_backlog_sample(&topic.namespace, &topic.name, now, waiting)
+                partition.node_activity_history().record_backlog_sample(&topic.namespace, &topic.name, now, waiting)
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use proto::v1::{Finding, FindingKind, Readiness};
-use scheduler::command::{Concurrency, Kind, Links, Schedule, TopicSettings, When};
+use scheduler::command::{CommandKind, Concurrency, Links, Schedule, TopicSettings, When};
 use scheduler::lane::Class;
 use scheduler::record::default_topic_settings;
 
@@ -32,7 +32,7 @@ fn plan_links(world: &mut World, random: &mut Random) {
         links: Some(Box::new(links.clone())),
         ..Schedule::default()
     };
-    world.ask(partition, (0..LINKED).map(trigger).map(Kind::Schedule).collect());
+    world.ask(partition, (0..LINKED).map(trigger).map(CommandKind::Schedule).collect());
 }
 
 #[test]

@@ -7,10 +7,10 @@ mod world;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 
-use domain::series::{Overlap, Rule, Settings, Template};
-use node::cluster::shares::even_share;
+use domain::series::{OverlapPolicy, Rule, Settings, WorkTemplate};
+use node::cluster::shares::settings_with_even_share;
 use proto::v1::{FindingKind, GetVerdictResponse, Readiness};
-use scheduler::command::{Kind, Schedule, SetTopic, TopicSettings, When};
+use scheduler::command::{CommandKind, Schedule, SetTopic, TopicSettings, When};
 use scheduler::lane::Class;
 use scheduler::record::default_topic_settings;
 
@@ -55,9 +55,9 @@ fn afternoon(random: &mut Random) -> World {
 
 fn configure(world: &mut World, topic: &str, version: u64, settings: &TopicSettings) {
     for partition in 0..world.partitions() {
-        let settings = Some(even_share(settings, partition as u32, world.partitions() as u32));
+        let settings = Some(settings_with_even_share(settings, partition as u32, world.partitions() as u32));
         let command = SetTopic { namespace: NAMESPACE.into(), topic: topic.into(), version, settings };
-        world.ask(partition, vec![Kind::SetTopic(command)]);
+        world.ask(partition, vec![CommandKind::SetTopic(command)]);
     }
 }
 
@@ -65,7 +65,7 @@ fn schedule(world: &mut World, topic: &str, class: Class, dues: impl Iterator<It
     let trigger = |(number, due)| {
         let (namespace, id, when) = (NAMESPACE.into(), format!("{topic}-{prefix}-{number}"), Some(When::At(due)));
         let priority = class as u32;
-        Kind::Schedule(Schedule { namespace, id, topic: topic.into(), when, priority, ..Schedule::default() })
+        CommandKind::Schedule(Schedule { namespace, id, topic: topic.into(), when, priority, ..Schedule::default() })
     };
     let commands: Vec<_> = dues.enumerate().map(trigger).collect();
     let partitions = world.partitions();
@@ -85,11 +85,13 @@ fn plan_work(world: &mut World, topic: &str, random: &mut Random) -> usize {
         let dues = (0..size).map(|number| start + wave * gap_ms + number * step_ms);
         count += schedule(world, topic, class, dues, &wave.to_string());
     }
-    let ((cron, dates), overlap) =
-        (random.pick(&[("0 0 * * *", 1), ("0 */12 * * *", 2)]), random.pick(&[Overlap::Skip, Overlap::Allow]));
+    let ((cron, dates), overlap) = (
+        random.pick(&[("0 0 * * *", 1), ("0 */12 * * *", 2)]),
+        random.pick(&[OverlapPolicy::Skip, OverlapPolicy::Allow]),
+    );
     for number in 0..random.pick(&[0, 0, 1, 20]) {
         let rule = Rule { cron: cron.into(), zone: "UTC".into(), ..Rule::default() };
-        let template = Template { topic: topic.into(), priority: Class::Normal as u32, ..Template::default() };
+        let template = WorkTemplate { topic: topic.into(), priority: Class::Normal as u32, ..WorkTemplate::default() };
         let settings = Settings { rule, overlap: overlap.into(), template, ..Settings::default() };
         world.put_series(number % world.partitions(), &format!("{topic}-{number}"), settings);
         count += dates;

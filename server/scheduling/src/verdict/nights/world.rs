@@ -4,20 +4,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use domain::series::{self, Command as SeriesCommand, Kind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC};
+use domain::series::{
+    self, Command as SeriesCommand, CommandKind as SeriesKind, SeriesBusiness, Settings, TIMER_TOPIC,
+};
 use domain::{BusinessCommand, Domains};
 use leader::driver::{Driver, Proposal};
-use leader::dues::{DueTracker, NextEntry};
-use leader::rows::StoreRows;
+use leader::due_times::{DueTracker, NextEntry};
+use leader::rows::StoreAsRowSource;
 use node::leadership::activity::ActivityHistory;
 use node::leadership::dispatch::DispatchStatus;
 use node::leadership::targets::LatenessTargets;
 use node::partition::commands;
 use node::time::zones::TimeZones;
 use prost::Message;
-use scheduler::command::{Business, Command, Entry, Kind};
+use scheduler::command::{Business, Command, CommandKind, Entry};
 use scheduler::dispatcher::{
-    Action, Config, Decision, Delivery, HeldLease, Hello, Origin, Outcome, SessionId, Term, WorkResult,
+    Action, Config, Delivery, ExecutorLeaseRef, Hello, OutcomeSender, ProposalResult, ReportedOutcome, SessionId,
+    TermStart, WorkResult,
 };
 use scheduler::machine::{FEATURE_LEVEL, Machine};
 use scheduler::memory::MemoryStore;
@@ -26,7 +29,7 @@ use scheduler::reply::Reply;
 use scheduler::shares::Coordinator;
 use scheduler::time::{Now, Timestamp, Uptime};
 
-use crate::series::{RuleCalendar, plan, upcoming};
+use crate::series::{RuleWithDaysOff, plan, upcoming};
 use crate::verdict::LOOKAHEAD_MS;
 use crate::verdict::evidence::{self, EvidenceQuery, PartitionEvidence};
 use crate::verdict::load::{self, ClusterEvidence, ClusterLoad};
@@ -84,15 +87,14 @@ fn clock(ms: u64) -> Now {
 }
 
 fn series_command(id: &str, kind: SeriesKind) -> bytes::Bytes {
-    commands::encode_business_command(domain::Kind::Business(BusinessCommand::wrap::<SeriesBusiness>(&SeriesCommand {
-        series: id.into(),
-        kind: Some(kind),
-    })))
+    commands::encode_business_command(domain::CommandKind::Business(BusinessCommand::wrap::<SeriesBusiness>(
+        &SeriesCommand { series: id.into(), kind: Some(kind) },
+    )))
 }
 
 impl Partition {
     fn new(partition: u32, now: u64) -> Partition {
-        let term = Term { epoch: 1, term: 1, first_index: 1, watermark: Timestamp::MIN };
+        let term = TermStart { epoch: 1, term: 1, first_index: 1, watermark_at_start: Timestamp::MIN };
         let mut new = Partition {
             machine: Machine::new(Domains),
             store: MemoryStore::default(),
@@ -110,7 +112,7 @@ impl Partition {
     }
 
     /// Applies one entry.
-    fn apply(&mut self, now: u64, commands: Vec<Kind>) -> Vec<Reply> {
+    fn apply(&mut self, now: u64, commands: Vec<CommandKind>) -> Vec<Reply> {
         let commands = commands.into_iter().map(|kind| Command { kind: Some(kind) }).collect();
         let entry = Entry { time: now, commands, feature_level: FEATURE_LEVEL }.encode_to_vec().into();
         let index = self.machine.applied_index() + 1;
@@ -134,12 +136,12 @@ impl Partition {
     fn evidence(&self, now: u64) -> PartitionEvidence {
         let dispatch_status = DispatchStatus {
             dispatcher: self.driver.dispatcher.status(clock(now)),
-            polled_topics: Vec::new(),
+            recently_polled_topics: Vec::new(),
             lateness: Default::default(),
             lateness_targets: Default::default(),
             applied_index: self.machine.applied_index(),
             is_proposing: false,
-            renewals: 0,
+            unary_renewal_count: 0,
             next_wake: None,
         };
         let query = EvidenceQuery { namespace: "*".into() };
@@ -151,7 +153,7 @@ impl Partition {
 
     fn next_entry(&self) -> Option<u64> {
         match self.dues.next_entry_needed() {
-            NextEntry::Soon => Some(0),
+            NextEntry::SoonForInternalWork => Some(0),
             NextEntry::At(at) => Some(at.as_millis()),
             NextEntry::Never => None,
         }
@@ -190,27 +192,27 @@ impl World {
             namespace: NAMESPACE.into(),
             topics: topics.iter().map(|&topic| topic.into()).collect(),
             in_flight_max: handlers,
-            handlers,
+            handler_count: handlers,
             bytes_max: usize::MAX,
             ..Hello::default()
         };
         let open = |it: &mut Partition| {
-            it.driver.dispatcher.open_session(clock(self.now), hello.clone(), &StoreRows(&it.store))
+            it.driver.dispatcher.open_session(clock(self.now), hello.clone(), &StoreAsRowSource(&it.store))
         };
         let sessions = self.partitions.iter_mut().map(open).map(|welcome| welcome.unwrap().session).collect();
         self.workers.push(Worker { name: name.into(), free: handlers, sessions });
     }
 
     /// Applies commands that must be accepted.
-    pub fn ask(&mut self, partition: usize, commands: Vec<Kind>) {
+    pub fn ask(&mut self, partition: usize, commands: Vec<CommandKind>) {
         let replies = self.partitions[partition].apply(self.now, commands);
         assert!(!replies.iter().any(|reply| matches!(reply, Reply::Refused(_))), "{replies:?}");
     }
 
     pub fn put_series(&mut self, partition: usize, id: &str, settings: Settings) {
-        let calendar = RuleCalendar::from_rule(&settings.rule, &self.zones).unwrap();
+        let calendar = RuleWithDaysOff::from_rule(&settings.rule, &self.zones).unwrap();
         let body = series_command(id, SeriesKind::Put(Box::new(plan::put_command(settings, 0, &calendar, self.now))));
-        self.ask(partition, vec![Kind::Business(Business { namespace: NAMESPACE.into(), body })]);
+        self.ask(partition, vec![CommandKind::Business(Business { namespace: NAMESPACE.into(), body })]);
     }
 
     /// Gathers the evidence as a node does.
@@ -224,7 +226,7 @@ impl World {
             ClusterEvidence { now, by_partition: parts, recent_activity: recent, is_activity_incomplete: false },
             DEFAULT_TARGET,
             |namespace, series| {
-                upcoming::run_timestamps(
+                upcoming::occurrence_timestamps(
                     &self.partitions[0].store,
                     &self.zones,
                     (namespace, series),
@@ -258,7 +260,7 @@ impl World {
             let ((_, sequence), (partition, worker, delivery)) = first.remove_entry();
             let result = self.result_of(partition, &delivery);
             let Delivery { row, token, .. } = delivery;
-            let lease = HeldLease {
+            let lease = ExecutorLeaseRef {
                 namespace: NAMESPACE.into(),
                 id: row.id,
                 generation: row.position.generation,
@@ -268,8 +270,8 @@ impl World {
             };
             let worker = &mut self.workers[worker];
             worker.free += 1;
-            let origin = Origin::Session(worker.sessions[partition]);
-            let outcomes = vec![Outcome { sequence, lease, result }];
+            let origin = OutcomeSender::Session(worker.sessions[partition]);
+            let outcomes = vec![ReportedOutcome { sequence, lease, result }];
             self.partitions[partition].driver.dispatcher.report_outcomes(
                 now,
                 origin,
@@ -305,7 +307,8 @@ impl World {
             }
         }
         let mut actions = Vec::new();
-        let has_more = dispatcher.poll(now, &StoreRows(&partition.store), &mut actions).unwrap() || !actions.is_empty();
+        let has_more =
+            dispatcher.poll(now, &StoreAsRowSource(&partition.store), &mut actions).unwrap() || !actions.is_empty();
         for report in dispatcher.take_share_reports(false) {
             self.coordinator.receive_report(now.uptime, report);
         }
@@ -321,7 +324,7 @@ impl World {
                     let proposal = Proposal::new(ticket, &command);
                     let reply = partition.apply(self.now, vec![command]).remove(0);
                     let decision =
-                        Decision::Applied { index: partition.machine.applied_index(), time: now.time, reply };
+                        ProposalResult::Applied { index: partition.machine.applied_index(), time: now.time, reply };
                     partition.driver.handle_proposal_result(now, elapsed, proposal, decision);
                 }
                 _ => {}
@@ -346,11 +349,11 @@ impl World {
         if self.broken.contains(&*delivery.topic.name) {
             return WorkResult::Fail { error: "rejected".into() };
         }
-        let Some(id) = series::series_of_timer(&delivery.row.id) else {
+        let Some(id) = series::series_id_of_timer(&delivery.row.id) else {
             return WorkResult::success(bytes::Bytes::new());
         };
         let series = series::get(&self.partitions[partition].store, NAMESPACE, id).unwrap().unwrap();
-        let calendar = RuleCalendar::from_rule(&series.settings.rule, &self.zones).unwrap();
+        let calendar = RuleWithDaysOff::from_rule(&series.settings.rule, &self.zones).unwrap();
         WorkResult::success(series_command(
             id,
             SeriesKind::Advance(Box::new(plan::advance_command(&series, &calendar, self.now))),

@@ -1,6 +1,6 @@
 //! Feeds the product's fitness monitor with probes and disk latencies, and moves leadership away from an unfit node.
 
-use raft_tuning::fitness::{Candidacy, LocalState, Port, UnfitCause};
+use raft_tuning::fitness::{LocalState, Port, UnfitCause, WillingnessToLead};
 
 use super::cluster::{Happening, Host};
 use super::frame::{Body, Frame, Lane, ProbeId};
@@ -15,7 +15,7 @@ impl Host {
     /// Returns whether the node should lead only if no other node can.
     #[must_use]
     pub fn avoids_leadership(&self) -> bool {
-        self.monitor.candidacy() != Candidacy::Willing
+        self.monitor.willingness_to_lead() != WillingnessToLead::Willing
     }
 }
 
@@ -24,29 +24,29 @@ impl World {
     pub fn end_probe_round(&mut self, number: usize) {
         let now = self.now();
         let Some(cluster) = &mut self.cluster else { return };
-        let interval = micros(cluster.setting.timing.round_trip_max());
+        let interval = micros(cluster.setting.timing.tolerable_round_trip_max());
         let host = &mut cluster.hosts[number];
-        let previous_candidacy = host.monitor.candidacy();
+        let previous_candidacy = host.monitor.willingness_to_lead();
         // A wrong clock is not reported, so that the rules of replicated time still meet leaders that have one.
         let round = host.monitor.end_round(&LocalState {
             members: (0..NODES as u64).collect(),
             write_latency: duration(now - host.writing_since.unwrap_or(now)),
             ..LocalState::default()
         });
-        let candidacy = host.monitor.candidacy();
+        let candidacy = host.monitor.willingness_to_lead();
         let has_changed = candidacy != previous_candidacy;
         if has_changed {
-            host.unfit_since = (candidacy == Candidacy::Unfit).then_some(now);
+            host.unfit_since = (candidacy == WillingnessToLead::Unfit).then_some(now);
             match host.monitor.unfit_cause(number as u64) {
                 Some(UnfitCause::Disk) => self.coverage.unfit_disks += 1,
                 Some(UnfitCause::Network) => self.coverage.unfit_networks += 1,
                 Some(UnfitCause::ConnectionToPeer(_)) => self.coverage.unfit_links += 1,
-                _ => self.coverage.recoveries += u64::from(candidacy == Candidacy::Willing),
+                _ => self.coverage.recoveries += u64::from(candidacy == WillingnessToLead::Willing),
             }
         }
         let wants_transfer = host.leadership.we_lead && host.avoids_leadership();
         let from = host.id;
-        let skips_probes = host.monitor.skips_probes();
+        let skips_probes = host.monitor.skips_probes_this_round();
         let probe =
             Body::Probe(ProbeId { boot: self.nodes[number].boot, round, sent: now }, host.monitor.own_report().clone());
         for other in (0..NODES).filter(|other| *other != number && !skips_probes) {

@@ -21,8 +21,8 @@ use super::machine::{Snapshot, SnapshotData};
 use super::port::{Effect, Met, OnReply, Port};
 use super::runtime::Runtime;
 use super::types::{TypeConfig, Vote, node_of};
-use raft_tuning::commits::{CommitBeat, batch_commits};
-use raft_tuning::leadership::{FollowerAcks, LeaseClock, await_reply_or_heartbeat_ack};
+use raft_tuning::commits::{CommitBeat, delay_commit_index_until_beat};
+use raft_tuning::leadership::{FollowerAcks, TypeConfigWithClock, await_reply_or_heartbeat_ack};
 
 /// The maximum number of appends in flight in one session.
 const PIPELINE: usize = 32;
@@ -188,7 +188,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
             let (lane, to) = (self.appends, node_of(self.target));
             let number = self.port.session();
             let mut session: Option<Session> = None;
-            let answers = batch_commits(input, CommitBeat::default())
+            let answers = delay_commit_index_until_beat(input, CommitBeat::default())
                 .map(move |request| {
                     let (prev, vote) = (request.prev_log_id, request.vote);
                     let last = request.entries.last().map(|entry| entry.log_id).or(prev);

@@ -57,7 +57,7 @@ pub async fn live(start: Start) {
         Err(fatal) => return port.ask(Effect::Ended(fatal.to_string())),
     };
     let contact = Arc::new(Contact::new(timing, promised));
-    raft.runtime_config().elect(contact.may_be_elected());
+    raft.runtime_config().elect(contact.has_pre_restart_lease_expired());
     raft.run();
     // The process may be about to die.
     let _ = runs.send((raft.clone(), contact));

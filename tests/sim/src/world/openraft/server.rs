@@ -49,7 +49,11 @@ impl Served {
         if self.contact.may_vote(self.current_vote().leader_id.term, request.leadership_transfer) {
             return None;
         }
-        self.port.ask(Effect::Met(if self.contact.may_be_elected() { Met::VoteDuringLease } else { Met::TooEarly }));
+        self.port.ask(Effect::Met(if self.contact.has_pre_restart_lease_expired() {
+            Met::VoteDuringLease
+        } else {
+            Met::TooEarly
+        }));
         let last = self.raft.data_metrics().borrow_watched().last_log;
         Some(VoteResponse::new(self.current_vote(), last, false))
     }

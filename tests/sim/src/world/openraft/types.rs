@@ -7,7 +7,7 @@ use bytes::Bytes;
 use openraft::EmptyNode;
 use openraft::vote::leader_id_std;
 use openraft_rt::Instant as _;
-use raft_tuning::leadership::LeaseClock;
+use raft_tuning::leadership::TypeConfigWithClock;
 use scheduler::reply::Reply;
 use scheduler::time::Timestamp;
 
@@ -44,7 +44,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = crate::world::openraft::runtime::Runtime,
 );
 
-impl LeaseClock for TypeConfig {
+impl TypeConfigWithClock for TypeConfig {
     fn uptime() -> Duration {
         Instant::now().uptime()
     }

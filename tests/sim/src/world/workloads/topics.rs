@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use scheduler::command::{DeleteTopic, Kind, RetryPolicy, SetNamespace, SetPause, SetTopic, TopicSettings};
+use scheduler::command::{CommandKind, DeleteTopic, RetryPolicy, SetNamespace, SetPause, SetTopic, TopicSettings};
 use scheduler::lane::{Class, LaneId, Position, TopicId};
 use scheduler::machine::Machine;
 use scheduler::read;
@@ -81,7 +81,7 @@ impl Topics {
     fn set(&mut self, topic: &str, settings: TopicSettings) -> Rpc {
         self.version += 1;
         let (namespace, topic, version) = (NAMESPACE.to_owned(), topic.to_owned(), self.version);
-        Rpc::Decide(Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
+        Rpc::Decide(CommandKind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) }))
     }
 
     /// Returns the next pause or resume of the namespace.
@@ -94,13 +94,13 @@ impl Topics {
     fn set_namespace(&mut self, paused: bool) -> Rpc {
         let SetPause { namespace, stamp: pause_stamp, pause, .. } = self.next_pause(paused);
         let version = self.version;
-        Rpc::Decide(Kind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp }))
+        Rpc::Decide(CommandKind::SetNamespace(SetNamespace { namespace, version, pause, settings: None, pause_stamp }))
     }
 
     fn change_any(&mut self, level: u32) -> Rpc {
         // Every pair of a pause and a resume, with and without a version, occurs in turn.
         if level >= scheduler::upgrade::LEVEL_0_4 && matches!(self.version % 32, 6 | 15 | 22 | 23) {
-            return Rpc::Decide(Kind::SetPause(self.next_pause(self.version % 8 == 6)));
+            return Rpc::Decide(CommandKind::SetPause(self.next_pause(self.version % 8 == 6)));
         }
         if level >= scheduler::upgrade::LEVEL_0_2 && self.version % 8 >= 6 {
             return self.set_namespace(self.version % 8 == 6);
@@ -110,7 +110,7 @@ impl Topics {
         if level >= scheduler::upgrade::LEVEL_0_4 && self.version % 16 == 3 {
             self.version += 1;
             let (namespace, topic, version) = (NAMESPACE.to_owned(), topic.to_owned(), self.version);
-            return Rpc::Decide(Kind::DeleteTopic(DeleteTopic { namespace, topic, version, pause_stamp: 0 }));
+            return Rpc::Decide(CommandKind::DeleteTopic(DeleteTopic { namespace, topic, version, pause_stamp: 0 }));
         }
         self.set(topic, settings)
     }
@@ -201,9 +201,9 @@ impl World {
         let node = &self.nodes[number];
         for topic in node.machine.topics().iter() {
             let released = topic.lane_marks.map(|marks| marks.released);
-            let begin = || Pace { version: topic.version, since: now, term, released, fired: 0 };
+            let begin = || Pace { version: topic.settings_version, since: now, term, released, fired: 0 };
             let pace = topics.paces.entry(topic.id).or_insert_with(begin);
-            if pace.version != topic.version {
+            if pace.version != topic.settings_version {
                 *pace = begin();
             }
             let rate = topic.settings.rate_milli_per_second;
@@ -215,7 +215,7 @@ impl World {
                     && let Some(class) = Class::ALL.get(class)
                 {
                     let lane = LaneId::new(topic.id, *class);
-                    let fired = read::due_positions(&node.store, lane, before, after, usize::MAX);
+                    let fired = read::positions_in_range(&node.store, lane, before, after, usize::MAX);
                     pace.fired += fired.map_or(0, |fired| fired.len() as u64);
                 }
             }
@@ -236,13 +236,13 @@ impl World {
     pub fn held_back(&self, leader: usize) -> Option<String> {
         self.topics.as_ref()?;
         let node = &self.nodes[leader];
-        let due = Position::end_of(node.machine.watermark());
+        let due = Position::last_possible_at(node.machine.watermark());
         node.machine.topics().iter().find_map(|topic| {
             let waits = Class::DELIVERABLE.into_iter().any(|class| {
                 let released = topic.lane_marks[class as usize].released;
                 let lane = LaneId::new(topic.id, class);
                 released.is_some_and(|from| {
-                    read::due_positions(&node.store, lane, from, due, 1).is_ok_and(|waiting| !waiting.is_empty())
+                    read::positions_in_range(&node.store, lane, from, due, 1).is_ok_and(|waiting| !waiting.is_empty())
                 })
             });
             waits.then(|| format!("triggers of {} are due and have not fired: {:?}", topic.name, topic.settings))

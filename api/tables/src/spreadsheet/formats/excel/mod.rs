@@ -12,7 +12,7 @@ pub mod xlsx;
 
 use std::sync::Arc;
 
-use super::chooser::{self, SheetChooser};
+use super::chooser::{self, BestSheetChooser};
 use super::damaged_file_error;
 use crate::message::Message;
 use crate::spreadsheet::shared_texts::SharedTexts;
@@ -51,7 +51,7 @@ impl Workbook {
     /// location.
     fn read_sheets(
         &self,
-        chooser: &mut SheetChooser<'_>,
+        chooser: &mut BestSheetChooser<'_>,
         mut fill: impl FnMut(usize, &mut Sheet<'_>) -> Result<(), Message>,
     ) -> Result<(), Message> {
         chooser.has_several_visible = self.sheets.iter().filter(|sheet| !sheet.is_hidden).count() > 1;

@@ -24,7 +24,7 @@ enum Target {
 impl Relations {
     /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash.
     pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, Message> {
-        let part = archive.require_part(&format!("{folder}_rels/{workbook}.rels"))?;
+        let part = archive.require_part_index(&format!("{folder}_rels/{workbook}.rels"))?;
         let budget = archive.budget;
         let mut paths = BTreeMap::new();
         xml::walk(archive, part, |event| {
@@ -37,7 +37,7 @@ impl Relations {
             Ok(())
         })?;
         let target =
-            |path: Option<String>| path.map_or(Target::Other, |path| Target::Worksheet(archive.find_part(&path)));
+            |path: Option<String>| path.map_or(Target::Other, |path| Target::Worksheet(archive.find_part_index(&path)));
         Ok(Relations(paths.into_iter().map(|(id, path)| (id, target(path))).collect()))
     }
 
@@ -53,7 +53,7 @@ impl Relations {
 
 /// Returns the path of the workbook's part.
 pub fn workbook_path(archive: &mut Archive<'_>) -> Result<String, Message> {
-    let part = archive.require_part("_rels/.rels")?;
+    let part = archive.require_part_index("_rels/.rels")?;
     let mut path = None;
     xml::walk(archive, part, |event| {
         if let XmlEvent::Start("Relationship", element) = event

@@ -9,7 +9,7 @@ use jiff::Span;
 use jiff::civil::date;
 
 use crate::message::Message;
-use crate::spreadsheet::budget::Budget;
+use crate::spreadsheet::budget::FileReadBudget;
 use crate::spreadsheet::cell::is_digits;
 
 const PATTERN_CHARS_MAX: usize = 64;
@@ -39,20 +39,20 @@ enum NumberFormat {
 }
 
 impl Styles {
-    pub fn add_format(&mut self, id: u32, format: &str, budget: &Budget) -> Result<(), Message> {
+    pub fn add_number_format(&mut self, id: u32, format: &str, budget: &FileReadBudget) -> Result<(), Message> {
         self.charge_entry(FORMAT_BYTES, budget)?;
         self.formats.insert(id, NumberFormat::parse(format));
         Ok(())
     }
 
-    pub fn add_style(&mut self, format_id: u32, budget: &Budget) -> Result<(), Message> {
+    pub fn add_style(&mut self, format_id: u32, budget: &FileReadBudget) -> Result<(), Message> {
         self.charge_entry(2 * size_of::<u32>(), budget)?;
         self.format_id_by_style.push(format_id);
         Ok(())
     }
 
     /// Returns the text of a number, which may be a date or a time.
-    pub fn format_number(&self, number: f64, style: u32) -> String {
+    pub fn format_number_or_date(&self, number: f64, style: u32) -> String {
         let time_text = || format_hh_mm_ss((number * 86_400.0).round() as i64);
         match self.number_format_of(style) {
             NumberFormat::Duration => time_text(),
@@ -68,7 +68,7 @@ impl Styles {
         pattern.apply(&number_text(number))
     }
 
-    fn charge_entry(&mut self, bytes: usize, budget: &Budget) -> Result<(), Message> {
+    fn charge_entry(&mut self, bytes: usize, budget: &FileReadBudget) -> Result<(), Message> {
         self.count += 1;
         budget.check_style_count(self.count)?;
         budget.charge_memory(bytes)
@@ -204,9 +204,9 @@ mod tests {
 
     fn text(format: &str, number: f64, counts_from_1904: bool) -> String {
         let mut styles = Styles { uses_1904_epoch: counts_from_1904, ..Styles::default() };
-        let budget = Budget::with_memory_mib(1);
-        styles.add_format(164, format, &budget).and_then(|()| styles.add_style(164, &budget)).expect("a style");
-        styles.format_number(number, 0)
+        let budget = FileReadBudget::with_memory_mib(1);
+        styles.add_number_format(164, format, &budget).and_then(|()| styles.add_style(164, &budget)).expect("a style");
+        styles.format_number_or_date(number, 0)
     }
 
     #[test]

@@ -9,8 +9,8 @@ use encoding_rs::Encoding;
 use super::binary::{FieldReader, cell_error_text, record_too_short_error, utf16_text, utf16_units};
 use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
-use crate::spreadsheet::budget::Budget;
-use crate::spreadsheet::formats::chooser::SheetChooser;
+use crate::spreadsheet::budget::FileReadBudget;
+use crate::spreadsheet::formats::chooser::BestSheetChooser;
 use crate::spreadsheet::formats::{damaged_file_error, password_error};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
@@ -48,7 +48,7 @@ struct TextEncoding {
     encoding: Option<&'static Encoding>,
 }
 
-pub fn read(bytes: &[u8], chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     let stream = workbook_stream(bytes)?;
     chooser.budget.charge_memory(stream.len())?;
     let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
@@ -79,7 +79,7 @@ fn workbook_stream(bytes: &[u8]) -> Result<Vec<u8>, Message> {
     Ok(content)
 }
 
-fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEncoding), Message> {
+fn read_workbook(mut stream: &[u8], budget: &FileReadBudget) -> Result<(Workbook, TextEncoding), Message> {
     let mut workbook = Workbook::default();
     let mut text_encoding = TextEncoding::default();
     while !stream.is_empty() {
@@ -112,7 +112,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
                 };
                 // Some programs write formats that are too short.
                 if let Ok((id, format)) = read_format() {
-                    workbook.styles.add_format(id, &format, budget)?;
+                    workbook.styles.add_number_format(id, &format, budget)?;
                 }
             }
             STYLE => {
@@ -137,7 +137,7 @@ fn read_workbook(mut stream: &[u8], budget: &Budget) -> Result<(Workbook, TextEn
     Ok((workbook, text_encoding))
 }
 
-fn read_shared_texts(mut record: Record<'_>, budget: &Budget) -> Result<SharedTexts, Message> {
+fn read_shared_texts(mut record: Record<'_>, budget: &FileReadBudget) -> Result<SharedTexts, Message> {
     let mut texts = SharedTexts::default();
     // Skip the two counts at the start, which are often wrong.
     record.fields.bytes(8)?;
@@ -175,7 +175,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
     while !rest.is_empty() {
         let offset = (records.len() - rest.len()) as u32;
         let record = Record::parse_first(rest)?;
-        sheet.budget.charge_uncompressed_bytes(rest.len() - record.rest.len())?;
+        sheet.budget.charge_unpacked_bytes(rest.len() - record.rest.len())?;
         rest = record.rest;
         let mut fields = record.fields;
         match record.kind {
@@ -204,7 +204,7 @@ fn find_cells(records: &[u8], sheet: &mut Sheet<'_>) -> Result<Vec<CellRecord>, 
             _ => {}
         }
     }
-    sheet.budget.charge_work(size_of_val(&cell_records[..]))?;
+    sheet.budget.charge_cpu_work(size_of_val(&cell_records[..]))?;
     cell_records.sort_unstable_by_key(|cell| (cell.row, cell.offset));
     Ok(cell_records)
 }
@@ -223,10 +223,10 @@ fn put_cells(
         style = fields.bytes(4).and_then(|_position| fields.u16_as_u32())?;
     }
     let text = match record.kind {
-        NUMBER => styles.format_number(fields.f64()?, style),
-        PACKED_NUMBER => styles.format_number(fields.packed_number()?, style),
+        NUMBER => styles.format_number_or_date(fields.f64()?, style),
+        PACKED_NUMBER => styles.format_number_or_date(fields.packed_number()?, style),
         PACKED_NUMBERS => loop {
-            let text = styles.format_number(fields.packed_number()?, style);
+            let text = styles.format_number_or_date(fields.packed_number()?, style);
             // Only the number of the last column, two bytes, follows the last cell.
             if fields.0.len() <= 2 {
                 break text;
@@ -247,7 +247,7 @@ fn put_cells(
             [2, _, code, .., 0xff, 0xff] => cell_error_text(code).to_owned(),
             // The result is empty, or a text in the next record.
             [.., 0xff, 0xff] => return Ok(()),
-            bits => styles.format_number(f64::from_le_bytes(bits), style),
+            bits => styles.format_number_or_date(f64::from_le_bytes(bits), style),
         },
         _ => {
             let length = fields.u16_as_u32()?;

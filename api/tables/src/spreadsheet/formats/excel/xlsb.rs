@@ -10,7 +10,7 @@ use super::{Workbook, boolean_text, ignored_formatting_warning};
 use crate::message::Message;
 use crate::spreadsheet::budget::check_buffered_item_size;
 use crate::spreadsheet::formats::archive::{Archive, read_error_message};
-use crate::spreadsheet::formats::chooser::SheetChooser;
+use crate::spreadsheet::formats::chooser::BestSheetChooser;
 use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
@@ -31,23 +31,23 @@ const FORMULA_ERROR: usize = 0x0b;
 /// The kinds from `BLANK` to `SHARED_TEXT` again, for a cell that has no column because it follows the previous one.
 const NEXT_BLANK: usize = 0x0c;
 const NEXT_SHARED_TEXT: usize = 0x12;
-const TEXT_ITEM: usize = 0x13;
+const SHARED_TEXT_DEFINITION: usize = 0x13;
 const EXTENSION_START: usize = 0x23;
 const EXTENSION_END: usize = 0x24;
-const FORMAT: usize = 0x2c;
+const NUMBER_FORMAT: usize = 0x2c;
 const STYLE: usize = 0x2f;
 const RICH_TEXT: usize = 0x3e;
 const CELLS_START: usize = 0x91;
 const CELLS_END: usize = 0x92;
 const PROPERTIES: usize = 0x99;
 const SHEET: usize = 0x9c;
-const MERGED: usize = 0xb0;
+const MERGED_CELLS: usize = 0xb0;
 const STYLES_START: usize = 0x269;
 const STYLES_END: usize = 0x26a;
 
-pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     let relations = Relations::read(archive, "xl/", "workbook.bin")?;
-    let part = archive.require_part("xl/workbook.bin")?;
+    let part = archive.require_part_index("xl/workbook.bin")?;
     let mut workbook = Workbook::default();
     for_each_record(archive, part, |kind, mut fields| {
         if kind == PROPERTIES {
@@ -69,10 +69,10 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
         }
         Ok(())
     })?;
-    if let Some(part) = archive.find_part("xl/styles.bin") {
+    if let Some(part) = archive.find_part_index("xl/styles.bin") {
         read_styles(archive, part, &mut workbook.styles)?;
     }
-    if let Some(part) = archive.find_part("xl/sharedStrings.bin") {
+    if let Some(part) = archive.find_part_index("xl/sharedStrings.bin") {
         workbook.shared_texts = Arc::new(read_shared_texts(archive, part)?);
     }
     workbook.read_sheets(chooser, |part, sheet| read_sheet(archive, part, &workbook, sheet))
@@ -84,7 +84,7 @@ fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> R
     for_each_record(archive, part, |kind, mut fields| {
         match kind {
             STYLES_START | STYLES_END => is_in_styles = kind == STYLES_START,
-            FORMAT => styles.add_format(fields.u16_as_u32()?, &read_text(&mut fields)?, budget)?,
+            NUMBER_FORMAT => styles.add_number_format(fields.u16_as_u32()?, &read_text(&mut fields)?, budget)?,
             STYLE if is_in_styles => {
                 let _parent = fields.u16_as_u32()?;
                 let format = fields.u16_as_u32()?;
@@ -103,7 +103,7 @@ fn read_shared_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTex
     for_each_record(archive, part, |kind, mut fields| {
         match kind {
             EXTENSION_START | EXTENSION_END => is_in_extension = kind == EXTENSION_START,
-            TEXT_ITEM if !is_in_extension => texts.push(&read_rich_text(&mut fields)?, budget)?,
+            SHARED_TEXT_DEFINITION if !is_in_extension => texts.push(&read_rich_text(&mut fields)?, budget)?,
             _ => {}
         }
         Ok(())
@@ -124,7 +124,7 @@ fn read_sheet(
     for_each_record(archive, part, |kind, mut fields| {
         match kind {
             CELLS_START | CELLS_END => is_in_cells = kind == CELLS_START,
-            MERGED => {
+            MERGED_CELLS => {
                 let first_row = fields.u32()?;
                 let last_row = fields.u32()?;
                 let column = fields.u32()?;
@@ -163,8 +163,8 @@ fn put_cell(
     // The last byte has flags.
     let style = fields.u32()? & 0x00ff_ffff;
     let text = match kind {
-        PACKED_NUMBER => workbook.styles.format_number(fields.packed_number()?, style),
-        NUMBER | FORMULA_NUMBER => workbook.styles.format_number(fields.f64()?, style),
+        PACKED_NUMBER => workbook.styles.format_number_or_date(fields.packed_number()?, style),
+        NUMBER | FORMULA_NUMBER => workbook.styles.format_number_or_date(fields.f64()?, style),
         ERROR | FORMULA_ERROR => cell_error_text(fields.u8()?).to_owned(),
         BOOLEAN | FORMULA_BOOLEAN => boolean_text(fields.u8()? != 0).to_owned(),
         TEXT | FORMULA_TEXT => read_text(&mut fields)?,

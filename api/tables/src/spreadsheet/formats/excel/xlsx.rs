@@ -9,20 +9,20 @@ use super::styles::{Styles, number_text};
 use super::{Workbook, boolean_text};
 use crate::message::Message;
 use crate::spreadsheet::budget::check_buffered_item_size;
-use crate::spreadsheet::cell::NOT_CALCULATED;
+use crate::spreadsheet::cell::UNCALCULATED_FORMULA_TEXT;
 use crate::spreadsheet::formats::archive::Archive;
-use crate::spreadsheet::formats::chooser::SheetChooser;
+use crate::spreadsheet::formats::chooser::BestSheetChooser;
 use crate::spreadsheet::formats::damaged_file_error;
 use crate::spreadsheet::formats::xml::{self, XmlEvent, attribute, attributes};
 use crate::spreadsheet::shared_texts::SharedTexts;
 use crate::spreadsheet::sheet::Sheet;
 
-pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result<(), Message> {
+pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     let path = relations::workbook_path(archive)?;
     let (folder, name) = path.split_at(path.rfind('/').map_or(0, |slash| slash + 1));
     // The relationships map the id of each sheet to its part.
     let relations = Relations::read(archive, folder, name)?;
-    let part = archive.require_part(&path)?;
+    let part = archive.require_part_index(&path)?;
     let mut workbook = Workbook::default();
     xml::walk(archive, part, |event| match event {
         XmlEvent::Start("sheet", sheet) => {
@@ -39,10 +39,10 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
         }
         _ => Ok(()),
     })?;
-    if let Some(part) = archive.find_part(&format!("{folder}styles.xml")) {
+    if let Some(part) = archive.find_part_index(&format!("{folder}styles.xml")) {
         read_styles(archive, part, &mut workbook.styles)?;
     }
-    if let Some(part) = archive.find_part(&format!("{folder}sharedStrings.xml")) {
+    if let Some(part) = archive.find_part_index(&format!("{folder}sharedStrings.xml")) {
         workbook.shared_texts = Arc::new(read_shared_texts(archive, part)?);
     }
     workbook.read_sheets(chooser, |part, sheet| {
@@ -51,12 +51,12 @@ pub fn read(archive: &mut Archive<'_>, chooser: &mut SheetChooser<'_>) -> Result
     })
 }
 
-fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> Result<(), Message> {
+fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles) -> Result<(), Message> {
     let budget = archive.budget;
     // Named styles and conditional formats have elements of the same names, so the enclosing element is tracked.
     let mut is_in_formats = false;
     let mut is_in_styles = false;
-    xml::walk(archive, part, |event| {
+    xml::walk(archive, part_index, |event| {
         let id = |element: &BytesStart<'_>| attribute(element, "numFmtId").and_then(|id| id.parse().ok());
         match event {
             XmlEvent::Start("numFmts", _) | XmlEvent::End("numFmts") => {
@@ -67,7 +67,7 @@ fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> R
             }
             XmlEvent::Start("numFmt", format) if is_in_formats => {
                 if let (Some(id), Some(code)) = (id(format), attribute(format, "formatCode")) {
-                    styles.add_format(id, &code, budget)?;
+                    styles.add_number_format(id, &code, budget)?;
                 }
             }
             XmlEvent::Start("xf", style) if is_in_styles => styles.add_style(id(style).unwrap_or(u32::MAX), budget)?,
@@ -77,11 +77,11 @@ fn read_styles(archive: &mut Archive<'_>, part: usize, styles: &mut Styles) -> R
     })
 }
 
-fn read_shared_texts(archive: &mut Archive<'_>, part: usize) -> Result<SharedTexts, Message> {
+fn read_shared_texts(archive: &mut Archive<'_>, part_index: usize) -> Result<SharedTexts, Message> {
     let budget = archive.budget;
     let mut texts = SharedTexts::default();
     let mut current = RichText::default();
-    xml::walk(archive, part, |event| match event {
+    xml::walk(archive, part_index, |event| match event {
         XmlEvent::End("si") => texts.push(&std::mem::take(&mut current.text), budget),
         event => current.visit(event),
     })?;
@@ -211,7 +211,7 @@ impl OpenCell {
         let text = match (self.kind.as_str(), self.value.as_deref().map(str::trim_ascii)) {
             // A program that cannot calculate formulas saves 0 or an empty text in place of each result.
             ("" | "n" | "str", Some("0" | "")) if self.has_formula && workbook.needs_calculation => {
-                NOT_CALCULATED.to_owned()
+                UNCALCULATED_FORMULA_TEXT.to_owned()
             }
             ("str", Some(value)) => {
                 let mut text = String::new();
@@ -219,7 +219,7 @@ impl OpenCell {
                 text
             }
             ("d" | "e", Some(value)) => value.to_owned(),
-            ("inlineStr" | "is", _) | (_, None | Some("")) if self.has_formula => NOT_CALCULATED.to_owned(),
+            ("inlineStr" | "is", _) | (_, None | Some("")) if self.has_formula => UNCALCULATED_FORMULA_TEXT.to_owned(),
             ("inlineStr" | "is", _) | (_, None | Some("")) => return Ok(()),
             ("s", Some(value)) => {
                 return workbook.put_shared_text(sheet, self.position, value.parse().map_err(|_| invalid_value())?);
@@ -231,8 +231,10 @@ impl OpenCell {
             (kind @ ("" | "n"), Some(value)) => match value.parse() {
                 Ok(number) => {
                     workbook.styles.format_with_digit_pattern(number, self.style.unwrap_or(0)).unwrap_or_else(|| {
-                        self.style
-                            .map_or_else(|| number_text(number), |style| workbook.styles.format_number(number, style))
+                        self.style.map_or_else(
+                            || number_text(number),
+                            |style| workbook.styles.format_number_or_date(number, style),
+                        )
                     })
                 }
                 // Some programs write a text without its type.

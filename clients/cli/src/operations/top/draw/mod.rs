@@ -146,7 +146,7 @@ fn note_lines(view: &View, width: usize) -> Vec<String> {
     let width = width.saturating_sub(2);
     let mut lines = Vec::new();
     for note in notes {
-        let mut wrapped = text_fit::wrap(&escape_controls(&note), " ", width);
+        let mut wrapped = text_fit::wrap_at_separator(&escape_controls(&note), " ", width);
         if wrapped.len() > NOTE_LINES_MAX {
             let rest = wrapped.split_off(NOTE_LINES_MAX - 1).join(" ");
             wrapped.push(truncate_to_width(&rest, width));
@@ -208,14 +208,14 @@ fn header_lines<'a>(view: &View, snapshot: &ClusterSnapshot, style: &Styles, wid
         TextSpan::styled(format!("bosingak top  {cluster}  {nodes}"), style.bold()),
         TextSpan::styled(details, style.faint()),
     ]);
-    let figures = [counts, delivery].into_iter().flat_map(|text| text_fit::wrap(&text, "  ", width));
+    let figures = [counts, delivery].into_iter().flat_map(|text| text_fit::wrap_at_separator(&text, "  ", width));
     std::iter::once(title).chain(figures.map(Line::from)).collect()
 }
 
 fn draw_forecast(view: &View, snapshot: &ClusterSnapshot, style: &Styles, frame: &mut Frame<'_>, area: Rect) {
     let (span_name, step_name, cells) = match view.forecast_span {
-        ForecastSpan::Hour => ("hour", "minute", &snapshot.hour_forecast),
-        ForecastSpan::Day => ("day", "quarter of an hour", &snapshot.day_forecast),
+        ForecastSpan::Hour => ("hour", "minute", &snapshot.next_hour_forecast),
+        ForecastSpan::Day => ("day", "quarter of an hour", &snapshot.next_day_forecast),
     };
     let cells: &[u64] = if snapshot.has_current_counts() { cells } else { &[] };
     let largest = cells.iter().max().copied().unwrap_or(0);
@@ -274,22 +274,22 @@ fn partition_lines<'a>(view: &View, style: &Styles, area: Rect) -> (Vec<Line<'a>
 /// fewer columns.
 fn partition_table(partitions: &[&PartitionSummary], width: usize) -> Vec<String> {
     let fits = |lines: &[String]| lines.iter().all(|line| line.width() <= width);
-    let rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, false)).collect();
-    let wide = align_table(&PARTITION_COLUMNS.map(|(title, _)| title), &rows, "  ");
+    let wide_rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, false)).collect();
+    let wide = align_table(&PARTITION_COLUMNS.map(|(title, _)| title), &wide_rows, "  ");
     if fits(&wide) {
         return wide;
     }
     let mut header = PARTITION_COLUMNS.map(|(_, title)| title).to_vec();
-    let mut rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, true)).collect();
+    let mut narrow_rows: Vec<Vec<String>> = partitions.iter().map(|item| partition_cells(item, true)).collect();
     for title in DROPPABLE_COLUMNS {
-        if fits(&align_table(&header, &rows, " ")) {
+        if fits(&align_table(&header, &narrow_rows, " ")) {
             break;
         }
         let Some(index) = header.iter().position(|item| *item == title) else { continue };
         header.remove(index);
-        rows.iter_mut().for_each(|row| drop(row.remove(index)));
+        narrow_rows.iter_mut().for_each(|row| drop(row.remove(index)));
     }
-    align_table(&header, &rows, " ")
+    align_table(&header, &narrow_rows, " ")
 }
 
 /// Returns the cells in the order of [`PARTITION_COLUMNS`]. Narrow cells are no wider than their short titles, except
@@ -321,7 +321,7 @@ fn partition_cells(partition: &PartitionSummary, is_narrow: bool) -> Vec<String>
         text_or_question_mark(answered, if partition.leader == 0 { "-".into() } else { partition.leader.to_string() }),
         text_or_question_mark(answered, number(partition.term, 4)),
         text_or_question_mark(answered, number(partition.applied_index, 7)),
-        text_or_question_mark(partition.is_from_leader, number(partition.lag, 4)),
+        text_or_question_mark(partition.is_from_leader, number(partition.follower_lag_entries, 4)),
         text_or_question_mark(partition.has_current_counts, count(partition.pending, 7)),
         text_or_question_mark(partition.has_current_counts, count(partition.overdue, 7)),
         text_or_question_mark(partition.is_from_leader, oldest),

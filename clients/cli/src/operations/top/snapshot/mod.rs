@@ -18,13 +18,13 @@ pub struct PollRound {
     /// The time of the round, since the start of the command.
     pub since_start: Duration,
     /// The time of the round by this machine's clock, in seconds since the Unix epoch.
-    pub now_s: i64,
+    pub unix_time_s: i64,
     /// Each queried endpoint, with its status or its error.
     pub responses: Vec<(String, Result<StatusResponse, String>)>,
     /// The forecast per minute of the next hour, if the call succeeded.
-    pub hour_forecast: Option<ForecastResponse>,
+    pub next_hour_forecast: Option<ForecastResponse>,
     /// The forecast per 15 minutes of the next day, if the call succeeded.
-    pub day_forecast: Option<ForecastResponse>,
+    pub next_day_forecast: Option<ForecastResponse>,
 }
 
 /// The state of the cluster in one round.
@@ -44,11 +44,11 @@ pub struct ClusterSnapshot {
     /// The alarms of all nodes that responded.
     pub alarms: Vec<String>,
     /// The triggers due in each minute of the next hour; empty if unknown.
-    pub hour_forecast: Vec<u64>,
+    pub next_hour_forecast: Vec<u64>,
     /// The triggers due in each 15 minutes of the next day; empty if unknown.
-    pub day_forecast: Vec<u64>,
+    pub next_day_forecast: Vec<u64>,
     /// The time since the previous round; `None` in the first.
-    pub interval: Option<Duration>,
+    pub since_previous_poll: Option<Duration>,
     /// The lateness of the first attempts that were dispatched since the previous round.
     pub lateness: Lateness,
 }
@@ -75,7 +75,7 @@ pub struct PartitionSummary {
     /// The index of the last applied entry.
     pub applied_index: u64,
     /// The number of entries that the slowest follower is behind.
-    pub lag: u64,
+    pub follower_lag_entries: u64,
     /// Triggers that are not due yet, or are held back.
     pub pending: u64,
     /// Triggers that have fired and not ended.
@@ -171,12 +171,12 @@ impl PartitionHealth {
 
 impl PollRound {
     /// Returns whether any node responded.
-    pub fn has_response(&self) -> bool {
+    pub fn has_any_node_responded(&self) -> bool {
         self.responses.iter().any(|(_, response)| response.is_ok())
     }
 
     /// Returns the endpoints for the next round: those of this round, and those of all nodes in its responses.
-    pub fn next_endpoints(&self) -> Vec<String> {
+    pub fn polled_and_discovered_endpoints(&self) -> Vec<String> {
         let mut endpoints: Vec<String> = self.responses.iter().map(|(endpoint, _)| endpoint.clone()).collect();
         for node in self.statuses().flat_map(|status| &status.nodes) {
             if !node.endpoint.is_empty() && !endpoints.iter().any(|known| is_same_endpoint(known, &node.endpoint)) {
@@ -195,9 +195,9 @@ impl PollRound {
             version: versions.into_iter().collect::<Vec<_>>().join(", "),
             partitions: self.partitions(),
             alarms: self.alarms(),
-            hour_forecast: forecast_cells(self.hour_forecast.as_ref(), self.now_s, HOUR_CELLS),
-            day_forecast: forecast_cells(self.day_forecast.as_ref(), self.now_s, DAY_CELLS),
-            interval,
+            next_hour_forecast: forecast_cells(self.next_hour_forecast.as_ref(), self.unix_time_s, HOUR_CELLS),
+            next_day_forecast: forecast_cells(self.next_day_forecast.as_ref(), self.unix_time_s, DAY_CELLS),
+            since_previous_poll: interval,
             ..ClusterSnapshot::default()
         };
         (snapshot.nodes, snapshot.unidentified_endpoints) = self.nodes(&snapshot.partitions);
@@ -331,7 +331,7 @@ fn summarize_partition(status: &PartitionStatus, node: u64, halted: bool) -> Par
         leader: status.leader,
         term: status.term,
         applied_index: status.applied_index,
-        lag: status.lag.values().copied().max().unwrap_or(0),
+        follower_lag_entries: status.lag.values().copied().max().unwrap_or(0),
         pending: status.scheduled,
         overdue: status.fired,
         oldest_overdue_age: duration::from_proto(status.oldest_overdue),
@@ -404,7 +404,7 @@ impl ClusterSnapshot {
     }
 
     /// Marks everything as unknown, after a round in which no node responded.
-    pub fn mark_unknown(&mut self) {
+    pub fn mark_all_unknown(&mut self) {
         for partition in &mut self.partitions {
             partition.has_current_counts = false;
             partition.is_from_leader = false;

@@ -54,9 +54,9 @@ fn a_leader_of_an_older_term_is_ignored() {
 fn rates_are_of_the_interval() {
     let first = first_poll();
     let before = first.to_snapshot(None);
-    assert_eq!((before.interval, before.total_rate(|one| one.fired_per_s)), (None, None));
+    assert_eq!((before.since_previous_poll, before.total_rate(|one| one.fired_per_s)), (None, None));
     let snapshot = two();
-    assert_eq!(snapshot.interval, Some(Duration::from_secs(2)));
+    assert_eq!(snapshot.since_previous_poll, Some(Duration::from_secs(2)));
     assert_eq!(snapshot.total_rate(|one| one.completed_per_s), Some(1_500.0));
     assert_eq!(snapshot.total_rate(|one| one.fired_per_s), Some(1_800.0));
     // Unchanged counters give a rate of zero, and so do counters that fall.
@@ -150,7 +150,7 @@ fn an_unresponsive_node_is_named_and_the_others_are_used() {
 fn discovered_nodes_are_polled() {
     let mut round = first_poll();
     round.responses.truncate(1);
-    assert_eq!(round.next_endpoints(), ["http://10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]);
+    assert_eq!(round.polled_and_discovered_endpoints(), ["http://10.0.0.1:7300", "10.0.0.2:7300", "10.0.0.3:7300"]);
     let snapshot = round.to_snapshot(None);
     assert_eq!(snapshot.nodes[1].poll_error, "not asked yet");
     assert!(snapshot.problem_notes().iter().all(|note| !note.contains("not asked")));
@@ -177,14 +177,19 @@ fn each_problem_has_its_own_health_state() {
 #[test]
 fn the_forecast_begins_now() {
     let snapshot = first_poll().to_snapshot(None);
-    assert_eq!((snapshot.hour_forecast.len(), snapshot.day_forecast.len()), (60, 96));
+    assert_eq!((snapshot.next_hour_forecast.len(), snapshot.next_day_forecast.len()), (60, 96));
     assert_eq!(
-        (snapshot.hour_forecast[0], snapshot.hour_forecast[1], snapshot.hour_forecast[30], snapshot.hour_forecast[59]),
+        (
+            snapshot.next_hour_forecast[0],
+            snapshot.next_hour_forecast[1],
+            snapshot.next_hour_forecast[30],
+            snapshot.next_hour_forecast[59]
+        ),
         (100, 100_000, 20_000, 500)
     );
-    assert_eq!(snapshot.hour_forecast.iter().sum::<u64>(), 120_600);
-    let late = PollRound { now_s: first_poll().now_s + 120, ..first_poll() };
-    assert_eq!(late.to_snapshot(None).hour_forecast[0], 100_100);
-    let unknown = PollRound { hour_forecast: None, ..first_poll() };
-    assert!(unknown.to_snapshot(None).hour_forecast.is_empty());
+    assert_eq!(snapshot.next_hour_forecast.iter().sum::<u64>(), 120_600);
+    let late = PollRound { unix_time_s: first_poll().unix_time_s + 120, ..first_poll() };
+    assert_eq!(late.to_snapshot(None).next_hour_forecast[0], 100_100);
+    let unknown = PollRound { next_hour_forecast: None, ..first_poll() };
+    assert!(unknown.to_snapshot(None).next_hour_forecast.is_empty());
 }

@@ -32,7 +32,7 @@ pub fn read(bytes: &[u8], this_year: i16) -> Result<DayCollector, String> {
     if bytes.len() as u64 > FILE_MIB_MAX << 20 {
         return Err(format!("expected at most {FILE_MIB_MAX} MiB"));
     }
-    let text = syntax::unfold(bytes)?;
+    let text = syntax::decode_and_join_continued_lines(bytes)?;
     let mut days = DayCollector::default();
     let events = latest_revisions(syntax::parse_events(&text, &mut days.warnings)?);
     let is_holiday =
@@ -84,7 +84,7 @@ impl CalendarFile<'_> {
             return days.add_periods([(first, last)], &name);
         }
         // This call adds no day to `days`: it only records warnings there, and counts the days that it examines.
-        let starts = recurrence::start_days(event, first, self.this_year, days)?;
+        let starts = recurrence::occurrence_start_days(event, first, self.this_year, days)?;
         let remaining = starts
             .into_iter()
             .filter(|start| recurring.is_none_or(|series| !series.replaced_occurrences.contains(start)));

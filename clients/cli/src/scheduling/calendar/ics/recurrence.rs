@@ -20,11 +20,11 @@ pub fn repeats(event: &Event<'_>) -> bool {
 
 /// Returns the first days of an event's occurrences, by its RRULE, RDATE and EXDATE. No day is added to `collector`: it
 /// only collects warnings, and limits the number of days that a file may have examined.
-pub fn start_days(
+pub fn occurrence_start_days(
     event: &Event<'_>,
     start: Date,
     this_year: i16,
-    days: &mut DayCollector,
+    collector: &mut DayCollector,
 ) -> Result<BTreeSet<Date>, String> {
     if event.value("EXRULE").is_some() {
         return Err("EXRULE is not supported: list the days in EXDATE".to_owned());
@@ -34,7 +34,7 @@ pub fn start_days(
     let mut rules = event.properties_named("RRULE").map(|rule| rule.value).filter(|rule| !rule.is_empty());
     match (rules.next(), rules.next()) {
         (None, _) => starts.extend([start]),
-        (Some(rule), None) => starts.extend(expand(&parse_rule(rule, start)?, (&name, start), this_year, days)?),
+        (Some(rule), None) => starts.extend(expand(&parse_rule(rule, start)?, (&name, start), this_year, collector)?),
         (Some(_), Some(_)) => return Err("expected at most one RRULE".to_owned()),
     }
     let list = |name| {
@@ -65,7 +65,7 @@ fn expand(
     rule: &Rrule,
     (name, start): (&str, Date),
     this_year: i16,
-    days: &mut DayCollector,
+    collector: &mut DayCollector,
 ) -> Result<Vec<Date>, String> {
     let last_supported_day = date(*SUPPORTED_YEARS.end(), 12, 31);
     let last = match rule.until_utc() {
@@ -74,12 +74,12 @@ fn expand(
     };
     if !rule.is_endless() {
         // Finding the end of a rule with COUNT has already examined these days, so they count against the limit.
-        days.charge_day_budget(start, last.min(last_supported_day))?;
+        collector.charge_day_budget(start, last.min(last_supported_day))?;
     }
     // Some programs write the year 9999 for "never".
     let (first, last) = if last >= last_supported_day {
         let last = date((this_year.max(start.year()) + YEARS_AHEAD).min(last_supported_day.year()), 12, 31);
-        days.add_to_warning(
+        collector.add_to_warning(
             "events that repeat without an end are listed from last year until the day shown",
             name,
             last,
@@ -89,12 +89,12 @@ fn expand(
         (start.max(date(*SUPPORTED_YEARS.start(), 1, 1)), last)
     };
     if first == start && !rule.matches(start) {
-        days.add_to_warning(
+        collector.add_to_warning(
             "events whose start does not match their rule begin with the first day that does",
             name,
             start,
         );
     }
-    days.charge_day_budget(first, last)?;
+    collector.charge_day_budget(first, last)?;
     Ok(days_between(first, last).filter(|day| rule.matches(*day)).collect())
 }

@@ -49,14 +49,14 @@ impl<'a> Event<'a> {
             Some(day) => format!("{day}, "),
             None => format!("{:?}, ", truncate_to_width(text, 20)),
         });
-        let summary = truncate_to_width(&input::text::normalize_line(&self.unescaped_text("SUMMARY")), 40);
+        let summary = truncate_to_width(&input::text::normalize_single_line(&self.unescaped_text("SUMMARY")), 40);
         format!("event {summary:?} ({}line {}): {error}", start.unwrap_or_default(), self.first_line_number)
     }
 }
 
 /// Decodes a file and joins its folded lines: a line that starts with a space or a tab continues the previous one. An
 /// empty line replaces each continuation, so that errors have the right line numbers.
-pub fn unfold(bytes: &[u8]) -> Result<String, String> {
+pub fn decode_and_join_continued_lines(bytes: &[u8]) -> Result<String, String> {
     let decode = |bytes: &[u8]| input::file::decode_text(bytes).map_err(|error| error.to_string());
     // Some programs fold in the middle of a character, so lines are joined before decoding. Only UTF-16 is decoded
     // first.

@@ -109,7 +109,7 @@ pub fn read_table(bytes: &[u8], sheet: Option<&str>, ignored: &[String]) -> Resu
     // Of several columns for one field, the first is used. The others must agree with it, except for names.
     for (field, index) in detect_fields(&table) {
         match table.columns.for_field(field) {
-            None => table.columns.assign(index, field),
+            None => table.columns.assign_field(index, field),
             Some(_) if field == DayField::Name => {}
             Some(first) => check_columns_agree(&table, first, index)?,
         }
@@ -128,7 +128,7 @@ fn detect_fields(table: &Table<DayField>) -> Vec<(DayField, usize)> {
                 values.all(|cell| parse_flag(cell).is_some()).then_some(DayField::IsDayOff)
             }
             None if contains_word(KIND_HEADERS, &header) => {
-                let has_holidays = values.clone().any(|cell| parse_field_flag(DayField::IsDayOff, cell) == Some(true));
+                let has_holidays = values.clone().any(|cell| parse_yes_or_no(DayField::IsDayOff, cell) == Some(true));
                 values.any(|cell| is_working_kind(cell, has_holidays)).then_some(DayField::Kind)
             }
             None => {
@@ -169,12 +169,12 @@ fn check_columns_agree(
 pub fn parse_flag(text: &str) -> Option<bool> {
     const YES: &str = "y yes true t 1 o ○ ◯ ● ✓ ✔ v 예 네 참";
     const NO: &str = "n no false f 0 x × - none 아니오 아니요 거짓 없음 안함";
-    let text = input::text::normalize_ascii(&input::text::to_nfc(text)).to_lowercase();
+    let text = input::text::fold_lookalikes_and_trim(&input::text::to_nfc(text)).to_lowercase();
     (contains_word(YES, &text) || contains_word(NO, &text)).then(|| contains_word(YES, &text))
 }
 
 /// Parses yes or no, or a word that means one of them in this field's column, such as "closed" or "open".
-pub fn parse_field_flag(field: DayField, text: &str) -> Option<bool> {
+pub fn parse_yes_or_no(field: DayField, text: &str) -> Option<bool> {
     const OFF: &str = "휴일 공휴일 대체공휴일 임시공휴일 법정공휴일 대체휴일 임시휴일 휴무 휴무일 대체휴무 임시휴무 \
                        정기휴무 휴업 휴장 closed holiday publicholiday";
     const ONCE: &str = "반복안함 반복없음 반복하지않음 1회 한번 일회성 단발 doesnotrepeat norepeat never once onetime";

@@ -9,13 +9,13 @@ mod unread_columns;
 use input::date_formats::DateOrder;
 use jiff::SignedDuration;
 use jiff::civil::Date;
-use tables::spreadsheet::{LunarColumns, Record, Table, cell, normalize_header};
+use tables::spreadsheet::{LunarColumns, RowByField, Table, cell, normalize_header};
 
 use super::days::{DayCollector, SUPPORTED_YEARS};
 use super::notation::{self, DateNotation, Error};
-use columns::{DayField, parse_field_flag};
+use columns::{DayField, parse_yes_or_no};
 
-type Row<'a> = Record<'a, DayField>;
+type Row<'a> = RowByField<'a, DayField>;
 
 const IGNORE_ADVICE: &str = "or leave out the column with --ignore-column";
 /// The earliest time that means the end of a day.
@@ -35,7 +35,7 @@ pub fn read(
     let has_explicit_no = |field| {
         let column = table.columns.for_field(field);
         column.is_some_and(|column| {
-            table.rows.iter().any(|row| parse_field_flag(field, row.cell(column.index)) == Some(false))
+            table.rows.iter().any(|row| parse_yes_or_no(field, row.cell(column.index)) == Some(false))
         })
     };
     let reader = DayReader {
@@ -78,7 +78,7 @@ fn infer_date_order(table: &Table<DayField>) -> Option<DateOrder> {
     let columns = || [DayField::Date, DayField::End].into_iter().filter_map(|field| table.columns.for_field(field));
     let cells = || columns().flat_map(|column| table.rows.iter().map(|row| row.cell(column.index)));
     let error = |text: &str, order| {
-        let notation = DateNotation { order, year: None };
+        let notation = DateNotation { order, default_year: None };
         if notation::is_period(text) {
             notation.parse_period(text).err()
         } else {
@@ -123,7 +123,7 @@ impl DayReader<'_> {
             return Ok(());
         }
         let repeats = row.text(DayField::Repeats)?;
-        if !repeats.is_empty() && parse_field_flag(DayField::Repeats, repeats) != Some(false) {
+        if !repeats.is_empty() && parse_yes_or_no(DayField::Repeats, repeats) != Some(false) {
             let expected = format!("no repetition (list each year or use an iCalendar file, {IGNORE_ADVICE})");
             return Err(row.invalid_value_error(DayField::Repeats, &expected));
         }
@@ -149,7 +149,7 @@ impl DayReader<'_> {
         // 년 and 년도 are Korean for "year".
         let year = row.text(DayField::Year)?.trim_end_matches(['년', '도', ' ']).parse().ok();
         let notation = DateNotation {
-            year: year.filter(|year| SUPPORTED_YEARS.contains(year)).or(self.notation.year),
+            default_year: year.filter(|year| SUPPORTED_YEARS.contains(year)).or(self.notation.default_year),
             ..self.notation
         };
         let text = |field| {
@@ -182,7 +182,7 @@ impl DayReader<'_> {
     /// Returns the last day off of a row. Fails if the row covers only a part of a day.
     fn last_day(&self, row: &Row<'_>, dates: &RowDates) -> Result<Date, String> {
         let RowDates { first, last, start_time, end_time } = *dates;
-        let is_all_day = optional_flag(row, DayField::IsAllDay)?;
+        let is_all_day = optional_yes_or_no(row, DayField::IsAllDay)?;
         let last = match last {
             Some(last) => last,
             None if row.text(DayField::DayCount)?.is_empty() => first,
@@ -217,20 +217,20 @@ impl DayReader<'_> {
         for field in [DayField::IsDayOff, DayField::IsEnabled].into_iter().filter(|field| self.has_column(*field)) {
             let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);
             is_off &=
-                optional_flag(row, field)?.or(if_empty).ok_or_else(|| row.invalid_value_error(field, "Y or N"))?;
+                optional_yes_or_no(row, field)?.or(if_empty).ok_or_else(|| row.invalid_value_error(field, "Y or N"))?;
         }
         for field in [DayField::IsWorkingDay, DayField::IsCancelled] {
-            is_off &= optional_flag(row, field)? != Some(true);
+            is_off &= optional_yes_or_no(row, field)? != Some(true);
         }
         Ok(is_off)
     }
 }
 
-fn optional_flag(row: &Row<'_>, field: DayField) -> Result<Option<bool>, String> {
+fn optional_yes_or_no(row: &Row<'_>, field: DayField) -> Result<Option<bool>, String> {
     if row.text(field)?.is_empty() {
         return Ok(None);
     }
-    row.parse_field(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_field_flag(field, text)).map(Some)
+    row.parse_field(field, &format!("Y or N ({IGNORE_ADVICE})"), |text| parse_yes_or_no(field, text)).map(Some)
 }
 
 fn read_time(row: &Row<'_>, field: DayField) -> Result<Option<SignedDuration>, String> {

@@ -155,7 +155,7 @@ fn an_error_names_its_row() {
 
 #[test]
 fn options_resolve_what_a_table_leaves_open() {
-    let notation = DateNotation { order: Some(DateOrder::MonthDayYear), year: Some(2028) };
+    let notation = DateNotation { order: Some(DateOrder::MonthDayYear), default_year: Some(2028) };
     let days = read("date,반복\n5/3/2027,매년\n8/2,\n".as_bytes(), None, &["반복".to_owned()], notation).unwrap();
     assert_eq!(days.into_text_and_warnings().0, "2027-05-03; 2028-08-02");
 }

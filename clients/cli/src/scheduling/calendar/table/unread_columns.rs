@@ -38,7 +38,7 @@ pub fn check_safe_to_ignore(
 
     // Numbers such as 8.2 would be dates if a year were added.
     let day_in_column =
-        |row: &spreadsheet::Row| DateNotation { year: None, ..notation }.parse_day(row.cell(column.index)).ok();
+        |row: &spreadsheet::Row| DateNotation { default_year: None, ..notation }.parse_day(row.cell(column.index)).ok();
     let distances = || rows().filter_map(|row| Some(day_in_column(row)?.duration_since(day(row, date.index)?)));
     let is_near = |distance: &SignedDuration| (-BEFORE_MAX..=AFTER_MAX).contains(distance);
     let has_near_days = || {

@@ -13,7 +13,9 @@ use node::wire::RetryHorizon;
 use prost::Message as _;
 use proto::v1::{Execution, GetRequest, IfExists, ScheduleRequest, Trigger, TriggerState};
 use tables::import::due::DueTime;
-use tables::import::entry::{Outcome, ReportEntry, RowResult, ready_indexes, set_results, time_warnings};
+use tables::import::entry::{
+    RowOutcome, RowReportEntry, RowResult, ambiguous_time_warnings, ready_indexes, set_results,
+};
 use tables::import::sending::{BatchResults, BatchSender, send_rows};
 use tables::import::triggers::TriggerImport;
 
@@ -22,13 +24,13 @@ use super::rows::{ImportFile, ImportRows};
 use crate::cache;
 use crate::calls::{error_reason, none_if_not_found, retry};
 use crate::context::Cx;
-use crate::worker::ImportWorker;
+use crate::worker::ImportThread;
 
 const CONCURRENT_CALLS_MAX: usize = 128;
 
 /// Finds the rows that exist already, and those that the cluster would reject.
-pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
-    cx.caller()?.check_namespace(&cx.namespace)?;
+pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportThread) -> Result<(), Error> {
+    cx.caller()?.check_namespace_access(&cx.namespace)?;
     let builder = rows.file.request_builder();
     for chunk in ready_indexes(&rows.entries).chunks(CONCURRENT_CALLS_MAX) {
         let requests = rows.file.build_requests(&rows.entries, chunk, worker).await?;
@@ -41,25 +43,27 @@ pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut I
         for ((index, request), answer) in chunk.iter().zip(requests).zip(answers) {
             let ((outcome, detail), stored) = answer?;
             match (outcome, stored) {
-                (Outcome::Ready, Some(stored)) => _ = rows.restartable_rows.insert(*index, stored.generation),
-                (Outcome::AlreadyExists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
+                (RowOutcome::Ready, Some(stored)) => {
+                    _ = rows.restartable_cancelled_rows.insert(*index, stored.generation)
+                }
+                (RowOutcome::AlreadyExists, Some(stored)) if stored.state() == TriggerState::DeadLettered => {
                     rows.dead_letter_count += 1
                 }
-                (Outcome::Invalid, Some(mut stored)) if stored.state() == TriggerState::Scheduled => {
+                (RowOutcome::Invalid, Some(mut stored)) if stored.state() == TriggerState::Scheduled => {
                     let conflict = stored.labels.remove("campaign").map(|campaign| (campaign, stored.topic));
-                    rows.conflicting_campaign = rows.conflicting_campaign.take().or(conflict);
+                    rows.conflicting_campaign_and_topic = rows.conflicting_campaign_and_topic.take().or(conflict);
                 }
                 _ => {}
             }
             if outcome.is_ready_or_imported() {
                 let payload = || input::text::truncate(&String::from_utf8_lossy(&request.payload), 300).to_owned();
-                rows.first_payload.get_or_insert_with(payload);
+                rows.first_payload_preview.get_or_insert_with(payload);
                 rows.topics.insert(request.topic);
             }
             rows.entries[*index].set_result((outcome, detail));
         }
     }
-    rows.warnings.extend(time_warnings(&rows.entries));
+    rows.warnings.extend(ambiguous_time_warnings(&rows.entries));
     Ok(())
 }
 
@@ -67,12 +71,12 @@ pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut I
 async fn check_row_in_cluster(
     cx: &Cx,
     builder: &TriggerImport,
-    entry: &ReportEntry,
+    entry: &RowReportEntry,
     request: &ScheduleRequest,
 ) -> Result<(RowResult, Option<Trigger>), Error> {
     let Some(due) = &entry.due else { return Ok(((entry.outcome, entry.detail.clone()), None)) };
-    if cx.caller()?.check_schedule(request).is_err() {
-        return Ok(((Outcome::Invalid, forbidden_topic_text(cx, &request.topic)), None));
+    if cx.caller()?.check_may_schedule(request).is_err() {
+        return Ok(((RowOutcome::Invalid, forbidden_topic_text(cx, &request.topic)), None));
     }
     let stored = match find_trigger(cx, &request.id).await {
         Err(error) if error_reason(&error) == "PERMISSION_DENIED" => {
@@ -80,13 +84,13 @@ async fn check_row_in_cluster(
                 "이 키로 쓸 수 없는 토픽에서 이미 사용 중인 ID입니다. ‘ID 접두사’를 입력하세요.",
                 "The id is in use in a topic that your key may not use. Enter a ‘Prefix for ids’.",
             );
-            return Ok(((Outcome::Invalid, why.into()), None));
+            return Ok(((RowOutcome::Invalid, why.into()), None));
         }
         stored => stored?,
     };
     let row_result = match (&stored, builder.due_range_error(due.timestamp().duration_since(cx.now()))) {
         (Some(stored), _) if !can_restart(stored) => result_for_existing(cx, stored, request, due),
-        (_, Some(why)) => (Outcome::Invalid, translate_message(cx, &why)),
+        (_, Some(why)) => (RowOutcome::Invalid, translate_message(cx, &why)),
         (Some(Trigger { topic, due, .. }), None) => {
             let time = cx.format_time(*due);
             let note = tr!(
@@ -94,9 +98,9 @@ async fn check_row_in_cluster(
                 "{topic} 토픽에 예약({time})되었다가 발송 전에 취소되었습니다.",
                 "It was scheduled for {time} in the topic {topic}, and was cancelled before it was sent.",
             );
-            (Outcome::Ready, note)
+            (RowOutcome::Ready, note)
         }
-        (None, None) => (Outcome::Ready, String::new()),
+        (None, None) => (RowOutcome::Ready, String::new()),
     };
     Ok((row_result, stored))
 }
@@ -177,16 +181,16 @@ fn result_for_existing(cx: &Cx, stored: &Trigger, request: &ScheduleRequest, due
                 "발동된 뒤에 중단되어 이미 발송되었을 수 있습니다. 한 번 더 보내려면 새 ID가 필요합니다.",
                 "It was stopped after it had fired, and may have been sent. To send it again, give it a new id.",
             );
-            return (Outcome::AbortedEarlier, why.into());
+            return (RowOutcome::AbortedEarlier, why.into());
         }
-        (None, _) => return (Outcome::AlreadyExists, cx.state_name(state).into()),
+        (None, _) => return (RowOutcome::AlreadyExists, cx.state_name(state).into()),
     };
-    (Outcome::Invalid, why)
+    (RowOutcome::Invalid, why)
 }
 
 /// Takes the cancelled rows out of the import.
 pub fn skip_cancelled_rows(cx: &Cx, rows: &mut ImportRows) {
-    std::mem::take(&mut rows.restartable_rows)
+    std::mem::take(&mut rows.restartable_cancelled_rows)
         .into_keys()
         .for_each(|index| rows.entries[index].set_result(cancelled_result(cx)));
 }
@@ -196,49 +200,55 @@ fn cancelled_result(cx: &Cx) -> RowResult {
         "이전에 취소되어 예약하지 않았습니다. 다시 예약하려면 파일을 다시 검사하세요.",
         "It was cancelled, and is not scheduled. To schedule it again, check the file again.",
     );
-    (Outcome::CancelledEarlier, why.into())
+    (RowOutcome::CancelledEarlier, why.into())
 }
 
 /// Schedules the rows that are ready. Stops if the cluster does not answer, and returns the first error.
-pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportWorker) -> Result<(), Error> {
+pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportThread) -> Result<(), Error> {
     let ready = ready_indexes(&rows.entries);
     let advice = cx.t("같은 파일을 다시 가져오세요.", "Import the same file again.");
-    set_results(&mut rows.entries, &ready, Outcome::NotSent, advice);
-    let mut sender =
-        GatewaySender { cx, file: &rows.file, restartable_rows: &rows.restartable_rows, worker, first_error: None };
+    set_results(&mut rows.entries, &ready, RowOutcome::NotSent, advice);
+    let mut sender = InProcessSender {
+        cx,
+        file: &rows.file,
+        restartable_cancelled_rows: &rows.restartable_cancelled_rows,
+        worker,
+        first_error: None,
+    };
     let sent = send_rows(&mut sender, &mut rows.entries, &ready).await;
     sender.first_error.map_or(sent, Err)
 }
 
 /// Schedules each row with its own call, in the name of the signed-in person.
-struct GatewaySender<'a> {
+struct InProcessSender<'a> {
     cx: &'a Cx,
     file: &'a Arc<ImportFile>,
     /// The generation of the cancelled trigger that a row may replace, by the row's index.
-    restartable_rows: &'a BTreeMap<usize, u64>,
-    worker: &'a mut ImportWorker,
+    restartable_cancelled_rows: &'a BTreeMap<usize, u64>,
+    worker: &'a mut ImportThread,
     first_error: Option<Error>,
 }
 
-impl BatchSender for GatewaySender<'_> {
+impl BatchSender for InProcessSender<'_> {
     type Error = Error;
     const BATCH_ROWS: usize = CONCURRENT_CALLS_MAX;
 
-    async fn send(&mut self, entries: &[ReportEntry], batch: &[usize]) -> BatchResults<Error> {
+    async fn send(&mut self, entries: &[RowReportEntry], batch: &[usize]) -> BatchResults<Error> {
         let requests = self.file.build_requests(entries, batch, self.worker).await?;
-        let call =
-            |(index, request): (&usize, _)| schedule_row(self.cx, request, self.restartable_rows.get(index).copied());
+        let call = |(index, request): (&usize, _)| {
+            schedule_row(self.cx, request, self.restartable_cancelled_rows.get(index).copied())
+        };
         let calls: Vec<_> = batch.iter().zip(requests).map(call).collect();
         Ok(join_all(calls).await)
     }
 
     fn handle_error(&mut self, error: &Error) -> RowResult {
         self.first_error.get_or_insert_with(|| error.clone());
-        let outcome = if Self::is_fatal(error) { Outcome::Unknown } else { Outcome::Rejected };
+        let outcome = if Self::should_stop_import(error) { RowOutcome::Unknown } else { RowOutcome::Rejected };
         (outcome, self.cx.error_text(error))
     }
 
-    fn is_fatal(error: &Error) -> bool {
+    fn should_stop_import(error: &Error) -> bool {
         // The call was already retried, so an error that allows a retry means that the cluster is still unavailable.
         error.may_retry(RetryHorizon::ForSeconds)
     }
@@ -266,6 +276,6 @@ async fn schedule_row(
     }
     Ok(match retry(|| cx.call_unaudited(request.clone())).await?.state() {
         TriggerState::Cancelled | TriggerState::Aborted => cancelled_result(cx),
-        _ => (Outcome::Scheduled, String::new()),
+        _ => (RowOutcome::Scheduled, String::new()),
     })
 }

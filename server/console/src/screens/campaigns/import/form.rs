@@ -43,28 +43,28 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
     ];
     let advanced_fields = vec![
         cx.field("at", cx.t("기본 발송일시", "Default due time"))
-            .example("YYYY-MM-DD HH:MM")
+            .with_placeholder("YYYY-MM-DD HH:MM")
             .hint(cx.t("날짜가 없는 행에 적용됩니다.", "For rows without a date.")),
         cx.field("time", cx.t("기본 발송 시각", "Default time of day"))
-            .example("09:30")
+            .with_placeholder("09:30")
             .hint(cx.t("날짜만 있는 행에 적용됩니다.", "For dates without a time.")),
         cx.select_field("date-order", cx.t("날짜 순서", "Order of dates"), &date_orders),
-        cx.field("id-prefix", cx.t("ID 접두사", "Prefix for ids")).example("spring-").hint(cx.t(
+        cx.field("id-prefix", cx.t("ID 접두사", "Prefix for ids")).with_placeholder("spring-").hint(cx.t(
             "접두사가 바뀌면 이미 보낸 행도 다시 보냅니다.",
             "With a new prefix, rows that were sent are sent again.",
         )),
         cx.field("sheet", cx.t("시트", "Sheet")),
         cx.field("column", cx.t("열 지정", "Map columns"))
-            .input(Input::Lines)
-            .example(cx.t("due=행사일", "due=Event day")),
-        cx.field("ignore-column", cx.t("제외할 열", "Leave out columns")).input(Input::Lines),
+            .with_input_type(Input::Lines)
+            .with_placeholder(cx.t("due=행사일", "due=Event day")),
+        cx.field("ignore-column", cx.t("제외할 열", "Leave out columns")).with_input_type(Input::Lines),
         cx.checkbox("skip-wrong", "yes", cx.t("잘못된 행은 건너뛰기", "Skip wrong rows")),
         cx.checkbox("allow-past", "yes", cx.t("지난 시각은 바로 발동", "Fire past times at once")),
     ];
     // The form has no hidden fields.
-    let form = cx.post_form("import", &[], cx.t("파일 검사", "Check file")).side_by_side().fields([
+    let form = cx.new_post_form("import", &[], cx.t("파일 검사", "Check file")).side_by_side().fields([
         cx.field("file", cx.t("파일", "File"))
-            .input(Input::File)
+            .with_input_type(Input::File)
             .required()
             .hint(cx.t("CSV 또는 Excel, 100,000행까지", "CSV or Excel, up to 100,000 rows")),
         cx.field("campaign", cx.t("캠페인 이름", "Campaign name"))
@@ -83,8 +83,8 @@ pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
         "id(주문번호)와 due(발송일시) 열이 필요하고, 나머지 열은 페이로드가 됩니다. 시각은 {zone} 기준입니다.",
         "It needs the columns id and due. The other columns become the payload. Times are read in {zone}.",
     );
-    let progress = cx.link(cx.t("캠페인 진행 상황", "Progress of campaigns"), "campaigns", &[]);
-    let change = cx.link(
+    let progress = cx.link_if_permitted(cx.t("캠페인 진행 상황", "Progress of campaigns"), "campaigns", &[]);
+    let change = cx.link_if_permitted(
         cx.t("캠페인 취소 또는 옮기기", "Cancel or shift a campaign"),
         "bulk",
         &[("topic", topic), ("label", "campaign=")],
@@ -131,9 +131,14 @@ pub fn read_settings(cx: &Cx) -> Result<Settings, Error> {
     if let Some(name) = ["topic", "at", "id-prefix"].into_iter().find(|name| cx.param(name).len() > OPTION_BYTES_MAX) {
         return Err(cx.invalid_field(name, "더 짧게 입력하세요.", "Enter a shorter text."));
     }
-    let optional_text = |name: &str| Some(input::text::normalize_line(cx.param(name))).filter(|text| !text.is_empty());
+    let optional_text =
+        |name: &str| Some(input::text::normalize_single_line(cx.param(name))).filter(|text| !text.is_empty());
     let lines = |name: &str| {
-        cx.param(name).lines().map(input::text::normalize_line).filter(|line| !line.is_empty()).collect::<Vec<_>>()
+        cx.param(name)
+            .lines()
+            .map(input::text::normalize_single_line)
+            .filter(|line| !line.is_empty())
+            .collect::<Vec<_>>()
     };
     let columns: Result<_, _> =
         lines("column").iter().map(|line| columns::parse_mapping(line.trim_matches('"'))).collect();
@@ -186,12 +191,12 @@ pub fn confirmation_token(input_hash: &str, restarts_fingerprint: &str) -> Strin
 /// the new rows were confirmed, and `None` in a dry run. Fails if the file or the options have changed.
 pub fn confirmed_restarts_fingerprint<'a>(cx: &'a Cx, input_hash: &str) -> Result<Option<&'a str>, Error> {
     let (dry_run_hash, restarts) = cx.param("checked").split_once('-').unwrap_or((cx.param("checked"), ""));
-    if cx.has_param("checked") && dry_run_hash != input_hash {
+    if cx.has_non_empty_param("checked") && dry_run_hash != input_hash {
         return Err(cx.invalid_field(
             "file",
             "검사한 뒤에 파일이나 옵션이 바뀌었습니다. 다시 검사하세요.",
             "The file or the options have changed since the check. Check again.",
         ));
     }
-    Ok(cx.has_param("checked").then_some(restarts))
+    Ok(cx.has_non_empty_param("checked").then_some(restarts))
 }

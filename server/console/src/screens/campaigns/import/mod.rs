@@ -13,7 +13,7 @@ mod rows;
 mod topics;
 
 use node::error::Error;
-use tables::import::entry::Outcome;
+use tables::import::entry::RowOutcome;
 
 use crate::context::Cx;
 use crate::upload;
@@ -37,34 +37,34 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     let mut worker = cx.console.import_worker.try_lock().map_err(|_| upload::IMPORT_BUSY_ERROR)?;
     let file = cx.uploaded_file.clone();
     let name = campaign.clone();
-    let allow_past = cx.has_param("allow-past");
+    let allow_past = cx.has_non_empty_param("allow-past");
     let rows = worker.run(move || ImportRows::read(&file.bytes, settings, name, allow_past)).await?;
     let mut rows = rows.map_err(|error| Error::invalid("file", form::translate_message(cx, &error)))?;
     calls::compare_with_cluster(cx, &mut rows, &mut worker).await?;
 
-    let invalid_count = rows.count(Outcome::Invalid);
+    let invalid_count = rows.count(RowOutcome::Invalid);
     let stage = match confirmed_fingerprint {
-        _ if invalid_count > 0 && !cx.has_param("skip-wrong") => ImportStage::HasInvalidRows,
+        _ if invalid_count > 0 && !cx.has_non_empty_param("skip-wrong") => ImportStage::HasInvalidRows,
         // Rows that were cancelled after the dry run change the fingerprint, and need a new confirmation. Otherwise a
         // form that is sent twice would undo their cancellation.
         Some(fingerprint)
             if fingerprint.is_empty()
-                || rows.restartable_rows.is_empty()
+                || rows.restartable_cancelled_rows.is_empty()
                 || fingerprint == rows.restarts_fingerprint() =>
         {
-            ImportStage::Sent
+            ImportStage::Confirmed
         }
         _ => ImportStage::AwaitingConfirmation,
     };
     let topic_warning = topics::undeliverable_warning(cx, &rows.topics).await;
-    if stage == ImportStage::Sent {
+    if stage == ImportStage::Confirmed {
         if confirmed_fingerprint == Some("") {
             calls::skip_cancelled_rows(cx, &mut rows);
         }
         let sha256 = hex::encode(cx.uploaded_file.sha256);
-        let existing = rows.count(Outcome::AlreadyExists);
-        let new = rows.count(Outcome::Ready) - rows.restartable_rows.len();
-        let restarts = rows.restartable_rows.len();
+        let existing = rows.count(RowOutcome::AlreadyExists);
+        let new = rows.count(RowOutcome::Ready) - rows.restartable_cancelled_rows.len();
+        let restarts = rows.restartable_cancelled_rows.len();
         let repeated = if restarts == 0 { String::new() } else { format!(" repeated={restarts}") };
         let audit_details = format!(
             "sha256={sha256} new={new}{repeated} existing={existing} wrong={invalid_count} campaign={campaign}"
@@ -80,8 +80,10 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
 
     let topic = rows.topics.first().filter(|_| rows.topics.len() == 1).cloned().unwrap_or_default();
     let has_triggers =
-        rows.count(Outcome::Scheduled) + rows.count(Outcome::Unknown) + rows.count(Outcome::AlreadyExists) > 0;
-    let link = |text, screen, name| cx.link(text, screen, &[name, ("topic", topic.as_str())]).filter(|_| has_triggers);
+        rows.count(RowOutcome::Scheduled) + rows.count(RowOutcome::Unknown) + rows.count(RowOutcome::AlreadyExists) > 0;
+    let link = |text, screen, name| {
+        cx.link_if_permitted(text, screen, &[name, ("topic", topic.as_str())]).filter(|_| has_triggers)
+    };
     let label = format!("campaign={campaign}");
     let progress = link(cx.t("진행 상황 보기", "Show progress"), "campaigns", ("name", campaign.as_str()));
     let change = link(cx.t("이 캠페인 취소 또는 옮기기", "Cancel or shift this campaign"), "bulk", ("label", &label));
@@ -94,7 +96,7 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
         ..Link::new(cx.t("결과 내려받기 (CSV)", "Download result (CSV)"), href)
     };
     let title = match stage {
-        ImportStage::Sent => cx.t("가져오기 결과", "Result of the import"),
+        ImportStage::Confirmed => cx.t("가져오기 결과", "Result of the import"),
         ImportStage::AwaitingConfirmation | ImportStage::HasInvalidRows => cx.t("검사 결과", "Result of the check"),
     };
     let result = Section::new(title, blocks).actions([progress, Some(download), change]);
@@ -104,8 +106,8 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
 
 /// Returns the buttons that confirm a check. Cancelled rows have their own, so that they are never sent by accident.
 fn confirm_buttons(cx: &Cx, rows: &ImportRows, input_hash: &str) -> Vec<Block> {
-    let ready = rows.count(Outcome::Ready);
-    let restarts = rows.restartable_rows.len();
+    let ready = rows.count(RowOutcome::Ready);
+    let restarts = rows.restartable_cancelled_rows.len();
     let [all, new, restarted] = [ready, ready - restarts, restarts].map(|count| cx.format_trigger_count(count as u64));
     let fingerprint = rows.restarts_fingerprint();
     // Each button is a fingerprint and a text. An empty fingerprint confirms only the new rows.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use input::number::format_with_commas;
-use tables::import::entry::{Outcome, ReportEntry, to_csv, to_translated_csv};
+use tables::import::entry::{RowOutcome, RowReportEntry, to_csv, to_translated_csv};
 use tables::import::triggers::TriggerImport;
 use tables::message::Audience;
 
@@ -24,14 +24,14 @@ pub enum ImportStage {
     HasInvalidRows,
     /// The dry run has passed.
     AwaitingConfirmation,
-    Sent,
+    Confirmed,
 }
 
 /// Returns the blocks of the result. `topic_warning` is the warning about its topics.
 pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Option<Notice>) -> Vec<Block> {
     let mut blocks = vec![summary(cx, rows, stage).into()];
     blocks.extend(topic_warning.map(Block::from));
-    blocks.extend(cancelled_rows_warning(cx, rows).filter(|_| stage != ImportStage::Sent).map(Block::from));
+    blocks.extend(cancelled_rows_warning(cx, rows).filter(|_| stage != ImportStage::Confirmed).map(Block::from));
     blocks.extend(dead_letters_warning(cx, rows).map(Block::from));
     if !rows.warnings.is_empty() {
         let title =
@@ -42,10 +42,10 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
         );
     }
     blocks.extend([outcome_counts_block(cx, rows, stage), file_details_block(cx, rows)]);
-    let problem_rows: Vec<&ReportEntry> =
+    let problem_rows: Vec<&RowReportEntry> =
         rows.entries.iter().filter(|entry| !entry.outcome.is_ready_or_imported()).collect();
     if !problem_rows.is_empty() {
-        let row = |entry: &&ReportEntry| {
+        let row = |entry: &&RowReportEntry| {
             let cells = [
                 Cell::text(entry.row_number.to_string()),
                 Cell::Id(input::text::truncate(&entry.id, 60).into()),
@@ -66,9 +66,9 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
 }
 
 fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
-    let count = cx.format_trigger_count(rows.count(Outcome::Scheduled) as u64);
+    let count = cx.format_trigger_count(rows.count(RowOutcome::Scheduled) as u64);
     let (tone, title) = match stage {
-        ImportStage::Sent if rows.count(Outcome::Unknown) + rows.count(Outcome::NotSent) > 0 => (
+        ImportStage::Confirmed if rows.count(RowOutcome::Unknown) + rows.count(RowOutcome::NotSent) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -76,7 +76,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Scheduled only {count}. Import the same file again for the rest."
             ),
         ),
-        ImportStage::Sent if rows.count(Outcome::Rejected) > 0 => (
+        ImportStage::Confirmed if rows.count(RowOutcome::Rejected) > 0 => (
             Tone::Bad,
             tr!(
                 cx,
@@ -84,7 +84,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Scheduled only {count}. The rows below were rejected."
             ),
         ),
-        ImportStage::Sent => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
+        ImportStage::Confirmed => (Tone::Good, tr!(cx, "{count}를 예약했습니다.", "Scheduled {count}.")),
         ImportStage::HasInvalidRows => (
             Tone::Bad,
             tr!(
@@ -93,7 +93,7 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
                 "Nothing is scheduled. Correct the wrong rows, and choose the file again."
             ),
         ),
-        ImportStage::AwaitingConfirmation if rows.count(Outcome::Ready) == 0 => {
+        ImportStage::AwaitingConfirmation if rows.count(RowOutcome::Ready) == 0 => {
             (Tone::Info, tr!(cx, "새로 예약할 행이 없습니다.", "The file has no new rows."))
         }
         ImportStage::AwaitingConfirmation => (
@@ -105,22 +105,26 @@ fn summary(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Notice {
             ),
         ),
     };
-    let conflict = rows.conflicting_campaign.as_ref().map(|(name, topic)| {
+    let conflict = rows.conflicting_campaign_and_topic.as_ref().map(|(name, topic)| {
         let text = tr!(
             cx,
             "이 파일의 ID가 {name} 캠페인에 이미 예약되어 있습니다. 그 캠페인을 이 파일로 바꾸려면 먼저 취소하세요.",
             "The campaign {name} has scheduled ids of this file. To replace it with this file, cancel it first.",
         );
         let params = [("topic", topic.as_str()), ("label", &format!("campaign={name}")), ("action", "cancel")];
-        NoticeLine::new(text, cx.link(tr!(cx, "{name} 캠페인 취소", "Cancel the campaign {name}"), "bulk", &params))
+        NoticeLine::new(
+            text,
+            cx.link_if_permitted(tr!(cx, "{name} 캠페인 취소", "Cancel the campaign {name}"), "bulk", &params),
+        )
     });
     Notice::new(tone, title, conflict)
 }
 
 /// Returns the warning about rows that were cancelled, with the history of the first.
 fn cancelled_rows_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
-    let ReportEntry { row_number: row, detail, .. } = &rows.entries[*rows.restartable_rows.keys().next()?];
-    let count = cx.format_count(rows.restartable_rows.len() as u64, "개", "row");
+    let RowReportEntry { row_number: row, detail, .. } =
+        &rows.entries[*rows.restartable_cancelled_rows.keys().next()?];
+    let count = cx.format_count_with_unit(rows.restartable_cancelled_rows.len() as u64, "개", "row");
     let title = tr!(cx, "이전에 취소된 행: {count}", "Cancelled before: {count}");
     let advice = tr!(
         cx,
@@ -134,7 +138,7 @@ fn cancelled_rows_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
 
 /// Returns the warning about rows that have failed, which a repeated import does not send.
 fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
-    let count = cx.format_count(rows.dead_letter_count, "개", "row");
+    let count = cx.format_count_with_unit(rows.dead_letter_count, "개", "row");
     let advice = tr!(
         cx,
         "같은 파일을 다시 가져와도 발송되지 않습니다. 운영자에게 다시 실행을 요청하거나, 파일에 그 행만 남기고 ‘ID 접두사’를 \
@@ -147,11 +151,11 @@ fn dead_letters_warning(cx: &Cx, rows: &ImportRows) -> Option<Notice> {
 }
 
 fn outcome_counts_block(cx: &Cx, rows: &ImportRows, stage: ImportStage) -> Block {
-    let success_outcome = if stage == ImportStage::Sent { Outcome::Scheduled } else { Outcome::Ready };
-    let mut counts = BTreeMap::from([(success_outcome, 0), (Outcome::AlreadyExists, 0), (Outcome::Invalid, 0)]);
+    let success_outcome = if stage == ImportStage::Confirmed { RowOutcome::Scheduled } else { RowOutcome::Ready };
+    let mut counts = BTreeMap::from([(success_outcome, 0), (RowOutcome::AlreadyExists, 0), (RowOutcome::Invalid, 0)]);
     for (index, entry) in rows.entries.iter().enumerate() {
-        let is_cancelled = entry.outcome == Outcome::Ready && rows.restartable_rows.contains_key(&index);
-        *counts.entry(if is_cancelled { Outcome::CancelledEarlier } else { entry.outcome }).or_default() += 1;
+        let is_cancelled = entry.outcome == RowOutcome::Ready && rows.restartable_cancelled_rows.contains_key(&index);
+        *counts.entry(if is_cancelled { RowOutcome::CancelledEarlier } else { entry.outcome }).or_default() += 1;
     }
     Block::figures(
         counts.into_iter().map(|(outcome, count)| Figure::new(outcome_name(cx, outcome), format_with_commas(count))),
@@ -164,7 +168,7 @@ fn file_details_block(cx: &Cx, rows: &ImportRows) -> Block {
     let truncated_cell = |text: &str| Cell::text(input::text::truncate(text, MESSAGE_CHARS_MAX));
     let table = &rows.file.table;
     let topics = Vec::from_iter(rows.topics.iter().map(String::as_str));
-    Block::facts([
+    Block::non_empty_facts([
         (cx.t("토픽", "Topics"), Cell::text(input::text::truncate(&topics.join(", "), 300))),
         (cx.t("첫 예정 시각", "First due"), Cell::Text(cx.format_long_time(due_times().min().and_then(to_proto_time)))),
         (
@@ -185,27 +189,27 @@ fn file_details_block(cx: &Cx, rows: &ImportRows) -> Block {
         ),
         (
             cx.t("첫 행의 페이로드", "Payload of the first row"),
-            Cell::Id(rows.first_payload.clone().unwrap_or_default()),
+            Cell::Id(rows.first_payload_preview.clone().unwrap_or_default()),
         ),
     ])
 }
 
-fn outcome_name(cx: &Cx, outcome: Outcome) -> &'static str {
+fn outcome_name(cx: &Cx, outcome: RowOutcome) -> &'static str {
     let (korean, english) = outcome_names(outcome);
     cx.t(korean, english)
 }
 
-fn outcome_names(outcome: Outcome) -> (&'static str, &'static str) {
+fn outcome_names(outcome: RowOutcome) -> (&'static str, &'static str) {
     match outcome {
-        Outcome::Ready => ("예약 가능", "Ready"),
-        Outcome::Scheduled | Outcome::GiftReserved => ("예약됨", "Scheduled"),
-        Outcome::AlreadyExists => ("이미 있음", "Existing"),
-        Outcome::CancelledEarlier => ("이전에 취소됨", "Cancelled before"),
-        Outcome::AbortedEarlier => ("중단됨", "Aborted"),
-        Outcome::Invalid => ("잘못됨", "Wrong"),
-        Outcome::Rejected | Outcome::GiftFailed => ("거부됨", "Rejected"),
-        Outcome::Unknown | Outcome::PaymentPending => ("알 수 없음", "Unknown"),
-        Outcome::NotSent => ("보내지 않음", "Not sent"),
+        RowOutcome::Ready => ("예약 가능", "Ready"),
+        RowOutcome::Scheduled | RowOutcome::GiftReserved => ("예약됨", "Scheduled"),
+        RowOutcome::AlreadyExists => ("이미 있음", "Existing"),
+        RowOutcome::CancelledEarlier => ("이전에 취소됨", "Cancelled before"),
+        RowOutcome::AbortedEarlier => ("중단됨", "Aborted"),
+        RowOutcome::Invalid => ("잘못됨", "Wrong"),
+        RowOutcome::Rejected | RowOutcome::GiftFailed => ("거부됨", "Rejected"),
+        RowOutcome::Unknown | RowOutcome::PaymentPending => ("알 수 없음", "Unknown"),
+        RowOutcome::NotSent => ("보내지 않음", "Not sent"),
     }
 }
 
@@ -227,7 +231,7 @@ pub fn result_csv_data_url(rows: ImportRows) -> std::io::Result<String> {
 }
 
 /// Clears the ids and error texts of the failed rows, once those before them have used up `bytes_max`.
-fn limit_error_details(entries: &mut [ReportEntry], bytes_max: usize) {
+fn limit_error_details(entries: &mut [RowReportEntry], bytes_max: usize) {
     let mut bytes = 0;
     for entry in entries.iter_mut().filter(|entry| !entry.outcome.is_ready_or_imported()) {
         bytes += entry.id.len() + entry.detail.len();
@@ -245,9 +249,15 @@ mod tests {
     #[test]
     fn only_late_causes_of_wrong_rows_are_left_out_of_the_result() {
         let entry =
-            |outcome| ReportEntry { row_number: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
-        let mut entries =
-            [Outcome::Invalid, Outcome::AlreadyExists, Outcome::Invalid, Outcome::Invalid, Outcome::Ready].map(entry);
+            |outcome| RowReportEntry { row_number: 2, id: "id".into(), due: None, outcome, detail: "cause".into() };
+        let mut entries = [
+            RowOutcome::Invalid,
+            RowOutcome::AlreadyExists,
+            RowOutcome::Invalid,
+            RowOutcome::Invalid,
+            RowOutcome::Ready,
+        ]
+        .map(entry);
         limit_error_details(&mut entries, 14);
         assert_eq!(entries.map(|entry| entry.id.len() + entry.detail.len()), [7, 7, 7, 0, 7]);
     }

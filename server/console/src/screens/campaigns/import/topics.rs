@@ -14,8 +14,8 @@ const LINES_MAX: usize = 10;
 const TYPO_EDIT_DISTANCE_MAX: usize = 2;
 
 /// Returns a warning if one of the topics was never used, has no executor, or is paused.
-pub async fn undeliverable_warning(cx: &Cx, names: &BTreeSet<String>) -> Option<Notice> {
-    if names.is_empty() {
+pub async fn undeliverable_warning(cx: &Cx, topic_names: &BTreeSet<String>) -> Option<Notice> {
+    if topic_names.is_empty() {
         return None;
     }
     // The list of campaigns comes with the state of the topics that the person's API key may use.
@@ -30,7 +30,7 @@ pub async fn undeliverable_warning(cx: &Cx, names: &BTreeSet<String>) -> Option<
         }
     };
     let mut lines: Vec<String> =
-        names.iter().filter_map(|name| problem_text(cx, name, &existing_topics)).take(LINES_MAX + 1).collect();
+        topic_names.iter().filter_map(|name| problem_text(cx, name, &existing_topics)).take(LINES_MAX + 1).collect();
     if let Some(last) = lines.get_mut(LINES_MAX) {
         *last = tr!(cx, "다른 토픽에도 문제가 있습니다.", "Further topics have problems too.");
     }

@@ -1,7 +1,7 @@
 //! Calls that control fired work: abort and retry-now.
 
 use checkers::history::{Answer, Key, Outcome, Report, Request};
-use scheduler::command::{Abort, Kind, RetryNow};
+use scheduler::command::{Abort, CommandKind, RetryNow};
 use scheduler::upgrade::LEVEL_0_3;
 
 use super::NAMESPACE;
@@ -32,10 +32,10 @@ impl World {
         let (namespace, id, request) = (NAMESPACE.to_owned(), key.id.clone(), caller.request_id(true_ms));
         let (kind, recorded) = if choice > 2 && caller.rng.chance(700_000) {
             let command = RetryNow { namespace, id, expected_generation, request_id: request };
-            (Kind::RetryNow(command), Request::RetryNow { expected_generation })
+            (CommandKind::RetryNow(command), Request::RetryNow { expected_generation })
         } else {
             let command = Abort { namespace, id, expected_generation, request_id: request, undelivered_generation: 0 };
-            (Kind::Abort(command), Request::Abort { expected_generation })
+            (CommandKind::Abort(command), Request::Abort { expected_generation })
         };
         Some((Rpc::Decide(kind), Some((key, recorded))))
     }

@@ -10,7 +10,7 @@ use checkers::history::{Answer, Event as Recorded, Key, Operation, Outcome};
 use client::leaders::Leaders;
 use client::retry::{Attempts, Next, Policy, Target};
 use client::{Error, Repeat, route};
-use scheduler::command::{Kind, Schedule, When};
+use scheduler::command::{CommandKind, Schedule, When};
 use scheduler::injected_bugs::{self, Bug};
 
 use self::outcome::outcome;
@@ -339,14 +339,14 @@ impl World {
     fn draw_again(&mut self, number: usize) {
         let Some(gifts) = &mut self.gifts else { return };
         let Some(current) = &mut self.callers[number].current else { return };
-        let (About::Work(_), Rpc::Decide(Kind::Business(business))) = (&current.about, &mut current.ask) else {
+        let (About::Work(_), Rpc::Decide(CommandKind::Business(business))) = (&current.about, &mut current.ask) else {
             return;
         };
-        if let Ok(domain::Command { kind: Some(domain::Kind::BeginSend(begin)) }) =
+        if let Ok(domain::Command { kind: Some(domain::CommandKind::BeginSend(begin)) }) =
             prost::Message::decode(business.body.clone())
         {
             let begin = domain::gift::BeginSend { secrets: Some(gifts.draw()), ..begin };
-            business.body = super::gifts::encoded(domain::Kind::BeginSend(begin));
+            business.body = super::gifts::encoded(domain::CommandKind::BeginSend(begin));
         }
     }
 
@@ -365,7 +365,9 @@ impl World {
 
     /// Sometimes arranges to cancel the trigger that was just scheduled at exactly its due time. Returns when to call.
     fn race(&mut self, number: usize, ask: &Rpc) -> Option<Micros> {
-        let Rpc::Decide(Kind::Schedule(Schedule { when: Some(When::At(due)), id, .. })) = ask else { return None };
+        let Rpc::Decide(CommandKind::Schedule(Schedule { when: Some(When::At(due)), id, .. })) = ask else {
+            return None;
+        };
         let left = (due * MS).checked_sub(self.epoch + self.now()).filter(|left| *left < 3 * SECOND)?;
         let caller = &mut self.callers[number];
         if !caller.rng.chance(300_000) {
@@ -378,14 +380,14 @@ impl World {
     }
 }
 
-fn id_of(kind: &Kind) -> Option<&str> {
+fn id_of(kind: &CommandKind) -> Option<&str> {
     match kind {
-        Kind::Schedule(command) => Some(&command.id),
-        Kind::Cancel(command) => Some(&command.id),
-        Kind::Reschedule(command) => Some(&command.id),
-        Kind::RunNow(command) => Some(&command.id),
-        Kind::Abort(command) => Some(&command.id),
-        Kind::RetryNow(command) => Some(&command.id),
+        CommandKind::Schedule(command) => Some(&command.id),
+        CommandKind::Cancel(command) => Some(&command.id),
+        CommandKind::Reschedule(command) => Some(&command.id),
+        CommandKind::RunNow(command) => Some(&command.id),
+        CommandKind::Abort(command) => Some(&command.id),
+        CommandKind::RetryNow(command) => Some(&command.id),
         _ => None,
     }
 }
@@ -395,11 +397,11 @@ fn verdict(attempts: &Attempts, last: Error) -> Error {
     if injected_bugs::is_enabled(Bug::ForgetsTimeOut) { last } else { attempts.verdict(last) }
 }
 
-fn set_request(kind: &mut Kind, request: Bytes) {
+fn set_request(kind: &mut CommandKind, request: Bytes) {
     match kind {
-        Kind::Cancel(command) => command.request_id = request,
-        Kind::Reschedule(command) => command.request_id = request,
-        Kind::RunNow(command) => command.request_id = request,
+        CommandKind::Cancel(command) => command.request_id = request,
+        CommandKind::Reschedule(command) => command.request_id = request,
+        CommandKind::RunNow(command) => command.request_id = request,
         _ => {}
     }
 }

@@ -3,7 +3,7 @@
 use checkers::convert;
 use checkers::history::{Answer, Decided, Outcome, Refusal, State};
 use client::{Error, Repeat};
-use scheduler::reply::{Outcome as Standing, Receipt, Reply};
+use scheduler::reply::{Receipt, Reply, TriggerStatus as Standing};
 
 use crate::world::{Response, wire};
 
@@ -49,7 +49,7 @@ fn answer_of(reply: &Reply) -> Answer {
         Reply::Moved(receipt) if receipt.outcome == Standing::Retrying => {
             Answer::Retrying { generation: receipt.generation.number() }
         }
-        Reply::Decided(receipt) if receipt.outcome == Standing::Aborted => Answer::Aborted {
+        Reply::OutcomeDecided(receipt) if receipt.outcome == Standing::Aborted => Answer::Aborted {
             generation: receipt.generation.number(),
             decided: decided(receipt),
             never_delivered: convert::facts(&wire::receipt(receipt)).never_delivered,
@@ -59,7 +59,7 @@ fn answer_of(reply: &Reply) -> Answer {
             due_ms: receipt.due.as_millis() as i64,
             decided: decided(receipt),
         },
-        Reply::Ended(receipt) | Reply::Decided(receipt) => {
+        Reply::Ended(receipt) | Reply::OutcomeDecided(receipt) => {
             Answer::Cancelled { generation: receipt.generation.number(), decided: decided(receipt) }
         }
         // Replies to topic settings are not part of the history, so this value is a placeholder.

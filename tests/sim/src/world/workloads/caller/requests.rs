@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use checkers::history::{Key, Request};
 use scheduler::command::{
-    Cancel, Kind, Label, Reschedule, RetryPolicy, RunNow, Schedule, SetTopic, TopicSettings, When,
+    Cancel, CommandKind, Label, Reschedule, RetryPolicy, RunNow, Schedule, SetTopic, TopicSettings, When,
 };
 
 use super::{Caller, NAMESPACE};
@@ -62,14 +62,14 @@ impl World {
                     ..Reschedule::default()
                 };
                 let asked = Request::Reschedule { due_ms: Some(due as i64), expected_generation: expected };
-                (Rpc::Decide(Kind::Reschedule(command)), Some((key, asked)))
+                (Rpc::Decide(CommandKind::Reschedule(command)), Some((key, asked)))
             }
             74..77 => {
                 let request = caller.request_id(true_ms);
                 let command =
                     RunNow { namespace: NAMESPACE.into(), id, expected_generation: expected, request_id: request };
                 let asked = Request::RunNow { expected_generation: expected };
-                (Rpc::Decide(Kind::RunNow(command)), Some((key, asked)))
+                (Rpc::Decide(CommandKind::RunNow(command)), Some((key, asked)))
             }
             _ => (Rpc::Get(NAMESPACE.into(), id), Some((key, Request::Get))),
         }
@@ -82,7 +82,7 @@ impl World {
         };
         let key = Key::new(NAMESPACE, id.clone());
         let command = Cancel { namespace: NAMESPACE.into(), id, expected_generation: expected, request_id: request };
-        (Rpc::Decide(Kind::Cancel(command)), Some((key, Request::Cancel { expected_generation: expected })))
+        (Rpc::Decide(CommandKind::Cancel(command)), Some((key, Request::Cancel { expected_generation: expected })))
     }
 
     fn schedule(&mut self, number: usize) -> (Rpc, Option<(Key, Request)>) {
@@ -104,7 +104,7 @@ impl World {
         let content = Some(wire::content(&command.payload, &command.labels));
         let recorded = (command.topic != FORGOTTEN)
             .then(|| (Key::new(NAMESPACE, command.id.clone()), Request::Schedule { due_ms, content }));
-        (Rpc::Decide(Kind::Schedule(command)), recorded)
+        (Rpc::Decide(CommandKind::Schedule(command)), recorded)
     }
 }
 
@@ -149,7 +149,7 @@ impl Caller {
     }
 
     /// Returns the next topic change. The first ones configure every topic; later ones pause, resume or limit a topic.
-    fn settings(&mut self) -> Kind {
+    fn settings(&mut self) -> CommandKind {
         let (place, version) = (self.topics_set, self.topics_set + 1);
         self.topics_set += 1;
         let topic = match place {
@@ -179,19 +179,26 @@ impl Caller {
             pause_stamp: 0,
         };
         let (namespace, topic) = (NAMESPACE.to_owned(), topic.to_owned());
-        Kind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
+        CommandKind::SetTopic(SetTopic { namespace, topic, version, settings: Some(settings) })
     }
 
     /// Returns a request that resumes the topic that this caller may have paused.
     pub fn resume(&mut self) -> Rpc {
         self.topics_set += 1;
         loop {
-            if let Kind::SetTopic(SetTopic { namespace, version, settings: Some(settings), .. }) = self.settings() {
+            if let CommandKind::SetTopic(SetTopic { namespace, version, settings: Some(settings), .. }) =
+                self.settings()
+            {
                 // A caller that was slow is still among its first settings, which may be those of `FORGOTTEN`.
                 let retention_ms = RETENTION_MS;
                 let settings =
                     Some(TopicSettings { paused: false, rate_milli_per_second: 0, retention_ms, ..settings });
-                return Rpc::Decide(Kind::SetTopic(SetTopic { namespace, topic: "push".into(), version, settings }));
+                return Rpc::Decide(CommandKind::SetTopic(SetTopic {
+                    namespace,
+                    topic: "push".into(),
+                    version,
+                    settings,
+                }));
             }
         }
     }
@@ -205,7 +212,7 @@ mod tests {
     fn a_resume_never_shortens_the_retention_of_a_checked_topic() {
         for topics_set in 0..=SETTINGS {
             let mut caller = Caller { topics_set, ..Caller::new(0, &mut Rng::new(1)) };
-            let Rpc::Decide(Kind::SetTopic(command)) = caller.resume() else { panic!("expected settings") };
+            let Rpc::Decide(CommandKind::SetTopic(command)) = caller.resume() else { panic!("expected settings") };
             assert_eq!(command.settings.map(|it| it.retention_ms), Some(RETENTION_MS), "after {topics_set} topics");
         }
     }

@@ -9,9 +9,9 @@ use domain::gift::{
 };
 use domain::payment::PaymentAuthorization as Payment;
 use domain::product::Product;
-use domain::{Business as _, BusinessCommand, Command, Kind, Refusal, Reply};
+use domain::{Business as _, BusinessCommand, Command, CommandKind, Refusal, Reply};
 use prost::Message as _;
-use scheduler::command::{Business, Kind as Proposed};
+use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::reply::{Refusal as Refused, Reply as Answer};
 use scheduler::upgrade::LEVEL_0_3;
 
@@ -89,7 +89,7 @@ impl World {
     }
 }
 
-type Chosen = Option<(String, Request, Kind)>;
+type Chosen = Option<(String, Request, CommandKind)>;
 
 impl Gifts {
     /// Picks one of the newest gifts.
@@ -98,7 +98,7 @@ impl Gifts {
         self.rng.pick(&self.known[recent..]).cloned()
     }
 
-    fn reserve(&mut self, number: usize, now_ms: u64, passed: u64) -> (String, Request, Kind) {
+    fn reserve(&mut self, number: usize, now_ms: u64, passed: u64) -> (String, Request, CommandKind) {
         let kind = if self.rng.chance(150_000) { "-nokakao" } else { "" };
         let id = format!("g{number}-{}{kind}", self.known.len());
         let midnight = self.began_ms + (passed / MIDNIGHT_MS + 1) * MIDNIGHT_MS;
@@ -127,14 +127,14 @@ impl Gifts {
         };
         self.known.push(id.clone());
         self.reservations.insert(id.clone(), command.clone());
-        (id, Request::Reserve { won: WON, send_at_ms: send_at as i64 }, Kind::Reserve(command))
+        (id, Request::Reserve { won: WON, send_at_ms: send_at as i64 }, CommandKind::Reserve(command))
     }
 
     /// Sends an earlier reservation again, preferably one that was cancelled before its caller got a response.
     fn retry_reservation(&mut self) -> Chosen {
         let gift = self.cancelled_unpaid.pop().or_else(|| self.any())?;
         let command = self.reservations.get(&gift)?.clone();
-        Some((gift, Request::Reserve { won: WON, send_at_ms: command.send_at as i64 }, Kind::Reserve(command)))
+        Some((gift, Request::Reserve { won: WON, send_at_ms: command.send_at as i64 }, CommandKind::Reserve(command)))
     }
 
     /// Returns a person with phone and e-mail (`place` below 7), with e-mail only (below 9), or with neither.
@@ -152,7 +152,7 @@ impl Gifts {
     fn cancel(&mut self, request: Bytes) -> Chosen {
         let gift = self.any()?;
         let command = Cancel { gift_id: gift.clone(), request_id: request, ..Cancel::default() };
-        Some((gift, Request::Cancel, Kind::Cancel(command)))
+        Some((gift, Request::Cancel, CommandKind::Cancel(command)))
     }
 
     fn edit(&mut self, request: Bytes, now_ms: u64) -> Chosen {
@@ -160,7 +160,7 @@ impl Gifts {
         let send_at = now_ms + 660_000 + self.rng.below(2 * MIDNIGHT_MS);
         let recipient = self.rng.coin().then(|| self.person(0));
         let command = Edit { gift_id: gift.clone(), request_id: request, send_at, recipient, ..Edit::default() };
-        Some((gift, Request::Edit { send_at_ms: Some(send_at as i64) }, Kind::Edit(command)))
+        Some((gift, Request::Edit { send_at_ms: Some(send_at as i64) }, CommandKind::Edit(command)))
     }
 
     /// Picks a recently sent link, and returns it with its gift's id.
@@ -179,7 +179,7 @@ impl Gifts {
     fn accept(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Accept { link: super::digest(&link) };
-        Some((gift, asked, Kind::Accept(Accept { link_hash: link, request_id: request })))
+        Some((gift, asked, CommandKind::Accept(Accept { link_hash: link, request_id: request })))
     }
 
     fn support(&mut self, request: Bytes, asked: Request, kind: SupportAction) -> Chosen {
@@ -191,14 +191,14 @@ impl Gifts {
             kind: Some(kind),
             secrets: None,
         };
-        Some((gift, asked, Kind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))))
+        Some((gift, asked, CommandKind::Business(BusinessCommand::wrap::<GiftSupportBusiness>(&command))))
     }
 
     fn transfer(&mut self, request: Bytes) -> Chosen {
         let (gift, link) = self.link()?;
         let asked = Request::Transfer { link: super::digest(&link) };
         let (to, draw) = (Some(self.person(0)), Some(self.draw()));
-        Some((gift, asked, Kind::Transfer(Transfer { link_hash: link, request_id: request, to, secrets: draw })))
+        Some((gift, asked, CommandKind::Transfer(Transfer { link_hash: link, request_id: request, to, secrets: draw })))
     }
 
     fn redeem(&mut self, request: Bytes, number: usize) -> Chosen {
@@ -206,7 +206,11 @@ impl Gifts {
         let (gift, code) = self.rng.pick(&self.codes[recent..]).cloned()?;
         let shop = format!("shop-{number}");
         let asked = Request::Redeem { code: super::digest(&code), shop: shop.clone() };
-        Some((gift, asked, Kind::Redeem(Redeem { code_hash: code, request_id: request, shop, ..Redeem::default() })))
+        Some((
+            gift,
+            asked,
+            CommandKind::Redeem(Redeem { code_hash: code, request_id: request, shop, ..Redeem::default() }),
+        ))
     }
 }
 
@@ -214,7 +218,7 @@ impl Gifts {
 #[must_use]
 pub fn is_support(command: &Business) -> bool {
     let kind = Command::decode(command.body.clone()).ok().and_then(|command| command.kind);
-    matches!(kind, Some(Kind::Business(own)) if own.business == GiftSupportBusiness::NUMBER)
+    matches!(kind, Some(CommandKind::Business(own)) if own.business == GiftSupportBusiness::ID_IN_LOG)
 }
 
 fn request_id(gifts: &mut Gifts) -> Bytes {

@@ -81,7 +81,7 @@ pub struct Refused(pub String);
 #[derive(Debug)]
 pub enum Next {
     /// Send a command to the cluster.
-    Command(Box<domain::Kind>),
+    Command(Box<domain::CommandKind>),
     /// Read a gift from the cluster.
     Gift(String),
     /// Send a request to a provider.
@@ -96,7 +96,7 @@ pub enum Next {
 
 impl Next {
     /// Ends the job successfully, with a command as its result.
-    pub fn report(kind: domain::Kind) -> Next {
+    pub fn report(kind: domain::CommandKind) -> Next {
         let value = super::encoded(kind).to_vec();
         Next::End(Outcome::Result(Any { type_url: "command".to_owned(), value }))
     }
@@ -124,7 +124,7 @@ fn task(delivery: &v1::Delivery, missing: Vec<Channel>) -> Option<Task> {
         }
         triggers::GIFT_SEND_CHECK_TOPIC => Task::Find(Finding::new(SendWork::decode(payload()).ok()?, missing)),
         sales::APPROVAL_TOPIC => {
-            let order = domain::subject::parse_order(&triggers::parse_id(&delivery.id)?.subject)?.1.to_owned();
+            let order = domain::subject::parse_sale_and_order(&triggers::parse_id(&delivery.id)?.subject)?.1.to_owned();
             Task::Approve(order, delivery.due.map(|due| due.seconds as u64 * 1_000 + due.nanos as u64 / 1_000_000)?)
         }
         super::EVENT_TOPIC => Task::Event(triggers::parse_id(&delivery.id)?, delivery.labels.get("event")?.clone()),
@@ -225,7 +225,7 @@ impl World {
                     namespace: super::NAMESPACE.to_owned(),
                     body: super::encoded(*kind),
                 };
-                self.ask_cluster(about, Rpc::Decide(scheduler::command::Kind::Business(business)));
+                self.ask_cluster(about, Rpc::Decide(scheduler::command::CommandKind::Business(business)));
             }
             Next::Gift(id) => self.ask_cluster(about, Rpc::Gift(id)),
             Next::Provider(request) => self.ask_provider(asker, request),

@@ -24,14 +24,14 @@ pub mod upkeep;
 
 use std::collections::BTreeMap;
 
-use ::domain::gift::{GiftSecrets, Reserve, Secret};
+use ::domain::gift::{GiftSecrets, HashedAndEncryptedSecret, Reserve};
 use ::domain::{Command, triggers};
 use bytes::Bytes;
 use checkers::gifts::history;
 use checkers::history::Key;
 use prost::Message as _;
 use scheduler::read::{self, ListQuery};
-use scheduler::reply::Outcome as Standing;
+use scheduler::reply::TriggerStatus as Standing;
 
 use self::provider::Provider;
 use crate::events::{MS, Micros, SECOND};
@@ -116,7 +116,7 @@ impl Gifts {
 
     /// Generates a new link and a new code.
     pub fn draw(&mut self) -> GiftSecrets {
-        let mut secret = || Secret {
+        let mut secret = || HashedAndEncryptedSecret {
             hash: Bytes::copy_from_slice(&self.rng.draw().to_be_bytes()),
             ciphertext: Bytes::from_static(b"sealed"),
         };
@@ -164,7 +164,7 @@ pub fn key(id: &str) -> Key {
 
 /// Encodes a domain command.
 #[must_use]
-pub fn encoded(kind: ::domain::Kind) -> Bytes {
+pub fn encoded(kind: ::domain::CommandKind) -> Bytes {
     Command { kind: Some(kind) }.encode_to_vec().into()
 }
 
@@ -266,7 +266,7 @@ mod tests {
             token in "[a-z :가-]{0,6}",
         ) {
             prop_assert!(!gift::is_email(&email) || Address::email(&email).is_ok(), "{}", email);
-            prop_assert!(!gift::is_phone(&phone) || Address::phone(&phone).is_ok(), "{}", phone);
+            prop_assert!(!gift::is_e164_phone(&phone) || Address::phone(&phone).is_ok(), "{}", phone);
             prop_assert!(!gift::is_push_token(&token) || Address::device(&token).is_ok(), "{}", token);
         }
     }

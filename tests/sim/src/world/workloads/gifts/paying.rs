@@ -1,7 +1,7 @@
 //! Captures, queries and refunds payments, by the rules of
 //! `executor/src/business/{confirm,query,refund,refund_part}.rs`.
 
-use domain::Kind;
+use domain::CommandKind;
 use domain::payment::{Outcome as Paid, PayWork, RefundOutcome, RefundWork, SettlePayment, SettleRefund};
 use domain::remote::Step;
 use scheduler::injected_bugs::{self, Bug};
@@ -52,7 +52,7 @@ impl Paying {
 
 fn settle(work: &PayWork, outcome: Paid, captured_won: u64) -> Next {
     let payment = work.payment.clone();
-    Next::report(Kind::SettlePayment(SettlePayment {
+    Next::report(CommandKind::SettlePayment(SettlePayment {
         payment,
         outcome: outcome.into(),
         captured_won,
@@ -100,7 +100,12 @@ fn query(work: &PayWork, attempt: u32, what: Happened) -> Next {
 fn refund(work: &RefundWork, asked: &mut bool, attempt: u32, what: Happened) -> Next {
     let settled = |outcome: RefundOutcome| {
         let (payment, error) = (work.payment.clone(), String::new());
-        Next::report(Kind::SettleRefund(SettleRefund { payment, outcome: outcome.into(), error, part: work.part }))
+        Next::report(CommandKind::SettleRefund(SettleRefund {
+            payment,
+            outcome: outcome.into(),
+            error,
+            part: work.part,
+        }))
     };
     let look = || Next::Provider(Request::Query(work.payment_key.clone()));
     let give = || Next::Provider(Request::Cancel(work.payment_key.clone(), work.amount_won));

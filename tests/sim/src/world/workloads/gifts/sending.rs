@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use checkers::gifts::history::Kind as Sort;
-use domain::Kind;
+use domain::CommandKind;
 use domain::gift::{
     BeginSend, Gift, NextChannel, ReportSent, ResolveSend, SendAttempt, SendCheckResult, SendLater, SendUnknown,
     SendWork, prepared,
@@ -151,7 +151,7 @@ impl Sending {
         coverage.turns_prepared += 1;
         self.at = Place::Asks;
         let turn = Some(granted.to_send_turn());
-        gift.send_progress.get_or_insert_default().round = 1;
+        gift.send_progress.get_or_insert_default().retry_round = 1;
         gift.secrets.get_or_insert_default().link = granted.link;
         self.begin(gifts, coverage, domain::Reply { turn, gift: Some(gift), ..Default::default() }, true_ms)
     }
@@ -163,7 +163,7 @@ impl Sending {
         }
         (self.at, self.requested_ms) = (at, true_ms);
         let (expires_at, remind_at) = validity(gifts, true_ms);
-        Next::Command(Box::new(Kind::BeginSend(BeginSend {
+        Next::Command(Box::new(CommandKind::BeginSend(BeginSend {
             gift_id: self.work.gift.clone(),
             round: self.work.round,
             rejected: self.rejected.clone(),
@@ -299,17 +299,24 @@ impl Sending {
 
     fn sent(&self, channel: Channel) -> Next {
         let SendWork { gift, round, .. } = self.work.clone();
-        Next::report(Kind::Sent(ReportSent { gift, round, channel: channel.into(), provider_id: String::new() }))
+        Next::report(CommandKind::Sent(ReportSent { gift, round, channel: channel.into(), provider_id: String::new() }))
     }
 
     fn later(&self, outage: bool) -> Next {
         let (SendWork { gift, round, .. }, turn) = (self.work.clone(), self.number());
-        Next::report(Kind::SendLater(SendLater { gift, round, error: "later".to_owned(), outage, after_ms: 0, turn }))
+        Next::report(CommandKind::SendLater(SendLater {
+            gift,
+            round,
+            error: "later".to_owned(),
+            outage,
+            after_ms: 0,
+            turn,
+        }))
     }
 
     fn unknown(&self) -> Next {
         let (SendWork { gift, round, .. }, turn) = (self.work.clone(), self.number());
-        Next::report(Kind::SendUnknown(SendUnknown { gift, round, error: "no answer".to_owned(), turn }))
+        Next::report(CommandKind::SendUnknown(SendUnknown { gift, round, error: "no answer".to_owned(), turn }))
     }
 }
 
@@ -397,7 +404,7 @@ impl Finding {
 
     fn found(&self, found: SendCheckResult) -> Next {
         let (gift, by) = (self.work.gift.clone(), "provider".to_owned());
-        Next::report(Kind::ResolveSend(ResolveSend {
+        Next::report(CommandKind::ResolveSend(ResolveSend {
             gift,
             check_result: found.into(),
             provider_id: String::new(),
@@ -409,6 +416,6 @@ impl Finding {
 
 /// Returns the idempotency key, which is the same for all attempts of one gift, channel and round.
 fn key_of(gift: &Gift, channel: Channel) -> String {
-    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.round);
+    let round = gift.send_progress.as_ref().map_or(0, |sending| sending.retry_round);
     format!("{}/{}/{}/send/{}/{round}", super::NAMESPACE, gift.id, gift.created_generation, channel.name())
 }

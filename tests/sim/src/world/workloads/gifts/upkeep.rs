@@ -5,8 +5,8 @@
 
 use ::domain::gift::prepared::{self, BATCH_GIFTS_MAX, Command, Prepare, PreparedGift, PreparedGiftBusiness};
 use ::domain::gift::{self, State};
-use ::domain::{BusinessCommand, Kind};
-use scheduler::command::{Business, Kind as Proposed};
+use ::domain::{BusinessCommand, CommandKind};
+use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::upgrade::LEVEL_0_3;
 
 use super::NAMESPACE;
@@ -20,8 +20,8 @@ const RECENT: usize = 24;
 
 /// Wraps a command for prepared gifts.
 #[must_use]
-pub fn kind(command: &Command) -> Kind {
-    Kind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(command))
+pub fn kind(command: &Command) -> CommandKind {
+    CommandKind::Business(BusinessCommand::wrap::<PreparedGiftBusiness>(command))
 }
 
 impl World {

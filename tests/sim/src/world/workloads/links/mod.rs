@@ -12,8 +12,8 @@ use checkers::links::WITH_OUTPUT;
 use checkers::links::model::{Linked, Model, Stage};
 use proto::v1;
 use scheduler::command::{
-    self, Abort, Cancel, Change, Children, CloseChildren, Concurrency, IfExists, Kind, Operation, Requeue, Reschedule,
-    RunNow, Schedule, Skip, Transact, When,
+    self, Abort, Cancel, CloseChildren, CommandKind, Concurrency, IfExists, Operation, ParentOptions, Requeue,
+    Reschedule, RunNow, Schedule, Skip, Transact, TransactChange, When,
 };
 use scheduler::upgrade::LEVEL_0_4;
 
@@ -62,12 +62,12 @@ impl Links {
         self.rng.pick(&recent).map(|one| (one.request.clone(), one.generation))
     }
 
-    fn command(&mut self, now_ms: u64) -> Kind {
-        self.change(now_ms).unwrap_or_else(|| Kind::Schedule(self.linked(now_ms, None)))
+    fn command(&mut self, now_ms: u64) -> CommandKind {
+        self.change(now_ms).unwrap_or_else(|| CommandKind::Schedule(self.linked(now_ms, None)))
     }
 
     /// Returns a command about an earlier trigger, in about half of the calls.
-    fn change(&mut self, now_ms: u64) -> Option<Kind> {
+    fn change(&mut self, now_ms: u64) -> Option<CommandKind> {
         let what = self.rng.below(100);
         let (earlier, generation) = self.recent(|one| match what {
             0..14 => one.stage == Stage::Dead,
@@ -80,25 +80,27 @@ impl Links {
         // The generation keeps a late duplicate of the request from changing a later version.
         let expected_generation = generation;
         Some(match what {
-            0..9 => Kind::Requeue(Requeue { namespace, id, expected_generation, request_id: request }),
-            9..14 => Kind::Drop(command::Drop { namespace, id, expected_generation, request_id: request }),
-            14..22 => Kind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request_id: request }),
+            0..9 => CommandKind::Requeue(Requeue { namespace, id, expected_generation, request_id: request }),
+            9..14 => CommandKind::Drop(command::Drop { namespace, id, expected_generation, request_id: request }),
+            14..22 => {
+                CommandKind::CloseChildren(CloseChildren { namespace, id, expected_generation: 0, request_id: request })
+            }
             22..25 => {
                 let restart = Schedule { id, if_exists: IfExists::Restart as i32, ..self.linked(now_ms, None) };
-                Kind::Schedule(fingerprinted(restart))
+                CommandKind::Schedule(fingerprinted(restart))
             }
-            25..28 => Kind::Abort(Abort {
+            25..28 => CommandKind::Abort(Abort {
                 namespace,
                 id,
                 expected_generation,
                 request_id: request,
                 undelivered_generation: 0,
             }),
-            28..31 => Kind::Skip(Skip { namespace, id, generation }),
-            31..35 => Kind::Cancel(Cancel { namespace, id, expected_generation, request_id: request }),
+            28..31 => CommandKind::Skip(Skip { namespace, id, generation }),
+            31..35 => CommandKind::Cancel(Cancel { namespace, id, expected_generation, request_id: request }),
             35..40 => {
                 let when = Some(self.when(now_ms));
-                Kind::Reschedule(Reschedule {
+                CommandKind::Reschedule(Reschedule {
                     namespace,
                     id,
                     expected_generation,
@@ -107,16 +109,17 @@ impl Links {
                     ..Default::default()
                 })
             }
-            40..44 => Kind::RunNow(RunNow { namespace, id, expected_generation, request_id: request }),
-            44..47 => Kind::Schedule(self.replacement(now_ms, earlier)),
+            40..44 => CommandKind::RunNow(RunNow { namespace, id, expected_generation, request_id: request }),
+            44..47 => CommandKind::Schedule(self.replacement(now_ms, earlier)),
             47..53 => {
                 let first = self.linked(now_ms, None);
                 let second = self.linked(now_ms, Some(&first));
-                let cancel = Change::Cancel(Cancel { namespace, id, expected_generation, request_id: Bytes::new() });
-                let changes = [Change::Schedule(first), Change::Schedule(second)];
+                let cancel =
+                    TransactChange::Cancel(Cancel { namespace, id, expected_generation, request_id: Bytes::new() });
+                let changes = [TransactChange::Schedule(first), TransactChange::Schedule(second)];
                 let changes = changes.into_iter().chain(self.rng.chance(300_000).then_some(cancel));
                 let operations = changes.map(|change| Operation { change: Some(change) }).collect();
-                Kind::Transact(Transact { operations, request_id: request })
+                CommandKind::Transact(Transact { operations, request_id: request })
             }
             _ => return None,
         })
@@ -172,7 +175,7 @@ impl Links {
             ignore_failed_dependencies: !depends_on.is_empty() && self.rng.chance(400_000),
             depends_on,
             parent,
-            children: self.rng.chance(100_000).then(|| Children { wait_for_dead_letters: self.rng.coin() }),
+            children: self.rng.chance(100_000).then(|| ParentOptions { wait_for_dead_letters: self.rng.coin() }),
             concurrency: (key < 3).then(|| Concurrency { key: format!("key-{key}"), limit, strict }),
         };
         let links = (links != command::Links::default()).then(|| Box::new(links));
@@ -186,7 +189,7 @@ impl Links {
             depends_on: old.depends_on,
             ignore_failed_dependencies: old.ignore_failed_dependencies,
             parent: old.parent,
-            children: old.children.map(|old| Children { wait_for_dead_letters: old.wait_for_dead_letters }),
+            children: old.children.map(|old| ParentOptions { wait_for_dead_letters: old.wait_for_dead_letters }),
             concurrency: old.concurrency.map(|old| Concurrency { key: old.key, limit, strict: old.strict }),
         };
         let links = (links != command::Links::default()).then(|| Box::new(links));
@@ -208,7 +211,7 @@ impl World {
             return None;
         }
         if self.nodes.iter().all(|node| node.machine.feature_level() < LEVEL_0_4) {
-            let command = Kind::Schedule(links.plain(now_ms, false));
+            let command = CommandKind::Schedule(links.plain(now_ms, false));
             return links.rng.chance(300_000).then_some((Rpc::Decide(command), About::Nothing));
         }
         let command = links.command(now_ms);
@@ -216,8 +219,8 @@ impl World {
         let leader =
             self.nodes.iter().position(|node| node.office.is_some() && node.machine.feature_level() >= LEVEL_0_4);
         if let Some(leader) = leader.filter(|_| links.rng.chance(100_000)) {
-            let together: Vec<Kind> = (0..6).map(|_| links.command(now_ms)).collect();
-            for kind in together.into_iter().filter(|kind| !matches!(kind, Kind::Abort(_))) {
+            let together: Vec<CommandKind> = (0..6).map(|_| links.command(now_ms)).collect();
+            for kind in together.into_iter().filter(|kind| !matches!(kind, CommandKind::Abort(_))) {
                 self.propose_unawaited(leader, kind);
             }
         }

@@ -4,11 +4,13 @@ use bytes::Bytes;
 use checkers::{convert, links};
 use prost::Message as _;
 use proto::v1::{self, TriggerState};
-use scheduler::command::{Change, Entry, IfExists, Kind, Requeue, Reschedule, RunNow, Schedule, Token, run_codec};
-use scheduler::machine::Applied;
+use scheduler::command::{
+    CommandKind, Entry, FencingToken, IfExists, Requeue, Reschedule, RunNow, Schedule, TransactChange, run_codec,
+};
+use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::record::Trigger;
-use scheduler::reply::{ChildCounts, Outcome, Receipt, Reply};
+use scheduler::reply::{ChildCounts, Receipt, Reply, TriggerStatus};
 use scheduler::store::Read;
 use scheduler::upgrade::LEVEL_0_5;
 
@@ -18,7 +20,7 @@ use crate::world::workloads::caller::NAMESPACE;
 
 impl Links {
     /// Follows an entry and checks the rows that it has left, unless another node applied it first.
-    pub fn applied(&mut self, payload: &Bytes, applied: &Applied, rows: &dyn Read) {
+    pub fn applied(&mut self, payload: &Bytes, applied: &ApplyOutput, rows: &dyn Read) {
         if applied.index <= self.seen {
             return;
         }
@@ -32,56 +34,59 @@ impl Links {
         self.model.check(now_ms, |id| get(rows, id));
     }
 
-    fn follow(&mut self, now_ms: i64, kind: Kind, reply: &Reply) {
+    fn follow(&mut self, now_ms: i64, kind: CommandKind, reply: &Reply) {
         let numbers = |receipt: &Receipt| (receipt.generation.number(), receipt.due.as_millis() as i64);
-        if let (Kind::Schedule(command), Reply::Scheduled { .. } | Reply::Existed { .. }) = (&kind, reply)
+        if let (CommandKind::Schedule(command), Reply::Scheduled { .. } | Reply::KeptOrReplaced { .. }) = (&kind, reply)
             && self.model.has_level_5
             && (command.links.is_some() || command.if_exists() == IfExists::Restart)
         {
             self.model.move_dependents();
         }
         match (kind, reply) {
-            (Kind::Schedule(command), Reply::Scheduled { receipt, .. } | Reply::Existed { receipt, .. })
-                if command.id.starts_with(PREFIX) =>
-            {
+            (
+                CommandKind::Schedule(command),
+                Reply::Scheduled { receipt, .. } | Reply::KeptOrReplaced { receipt, .. },
+            ) if command.id.starts_with(PREFIX) => {
                 let (generation, due_ms) = numbers(receipt);
                 self.model.schedule(now_ms, request(command), generation, due_ms);
             }
             (
-                Kind::Reschedule(Reschedule { id, .. })
-                | Kind::RunNow(RunNow { id, .. })
-                | Kind::Requeue(Requeue { id, .. }),
+                CommandKind::Reschedule(Reschedule { id, .. })
+                | CommandKind::RunNow(RunNow { id, .. })
+                | CommandKind::Requeue(Requeue { id, .. }),
                 Reply::Moved(receipt),
             ) => {
                 let (generation, due_ms) = numbers(receipt);
                 self.model.reschedule(now_ms, &id, generation, due_ms);
             }
-            (Kind::Transact(command), Reply::Transacted { replies, .. }) => {
+            (CommandKind::Transact(command), Reply::Transacted { replies, .. }) => {
                 for (change, reply) in command.operations.into_iter().filter_map(|one| one.change).zip(replies) {
                     let kind = match change {
-                        Change::Schedule(command) => Kind::Schedule(command),
-                        Change::Cancel(command) => Kind::Cancel(command),
-                        Change::Reschedule(command) => Kind::Reschedule(command),
-                        Change::RunNow(command) => Kind::RunNow(command),
+                        TransactChange::Schedule(command) => CommandKind::Schedule(command),
+                        TransactChange::Cancel(command) => CommandKind::Cancel(command),
+                        TransactChange::Reschedule(command) => CommandKind::Reschedule(command),
+                        TransactChange::RunNow(command) => CommandKind::RunNow(command),
                     };
                     self.follow(now_ms, kind, reply);
                 }
             }
-            (Kind::CloseChildren(command), Reply::Closed(_)) => self.model.close(&command.id),
-            (Kind::Drop(_), Reply::Ended(receipt)) => self.model.drop_dead(receipt.generation.number()),
-            (Kind::CompleteRun(run), Reply::RunDecided { rejected }) => {
+            (CommandKind::CloseChildren(command), Reply::ChildrenClosed(_)) => self.model.close(&command.id),
+            (CommandKind::Drop(_), Reply::Ended(receipt)) => self.model.drop_dead(receipt.generation.number()),
+            (CommandKind::CompleteRun(run), Reply::RunDecided { rejected }) => {
                 let items = run_codec::decode(&run).into_iter().flatten();
                 for item in items.filter(|item| !rejected.contains(&item.position)) {
-                    self.decide(item.position.generation.number(), Outcome::Completed, Some(item.token));
+                    self.decide(item.position.generation.number(), TriggerStatus::Completed, Some(item.token));
                 }
             }
             // An executor repeats a success under the token of a later delivery, with the output of the earlier one.
-            (Kind::Complete(command), Reply::Decided(receipt))
+            (CommandKind::Complete(command), Reply::OutcomeDecided(receipt))
                 if self.outputs.contains(&(receipt.generation.number(), command.output.to_vec())) =>
             {
                 self.model.decide(receipt.generation.number(), TriggerState::Completed, command.output.to_vec());
             }
-            (_, Reply::Ended(receipt) | Reply::Decided(receipt)) if receipt.outcome != Outcome::Retrying => {
+            (_, Reply::Ended(receipt) | Reply::OutcomeDecided(receipt))
+                if receipt.outcome != TriggerStatus::Retrying =>
+            {
                 self.decide(receipt.generation.number(), receipt.outcome, receipt.token);
             }
             _ => {}
@@ -89,8 +94,8 @@ impl Links {
     }
 
     /// Records an outcome. The expected output comes from the token, so the check covers its way from the handler.
-    fn decide(&mut self, generation: u64, outcome: Outcome, token: Option<Token>) {
-        let completed = self.model.current(generation).filter(|_| outcome == Outcome::Completed);
+    fn decide(&mut self, generation: u64, outcome: TriggerStatus, token: Option<FencingToken>) {
+        let completed = self.model.current(generation).filter(|_| outcome == TriggerStatus::Completed);
         let output =
             completed.map(|one| links::output(&one.request.id, convert::token(token.map(wire::token).as_ref())));
         self.model.decide(generation, state(outcome), output.unwrap_or_default());
@@ -117,15 +122,17 @@ fn request(command: Schedule) -> v1::ScheduleRequest {
 
 /// Returns the fields of Get that the model checks. A trigger that cannot be read has no state.
 fn get(rows: &dyn Read, id: &str) -> v1::Trigger {
-    let Ok(Some(view)) = read::get(rows, NAMESPACE, id) else { return v1::Trigger::default() };
+    let Ok(Some(view)) = read::get_trigger(rows, NAMESPACE, id) else { return v1::Trigger::default() };
     v1::Trigger {
         id: view.id,
         state: state(view.state).into(),
         due: Some(wire::moment(view.due)),
         output: view.output,
-        blocked: view.blocked_by.map(|read::Obstacles { dependencies, waits_for_children: children, key_holders }| {
-            v1::Blocked { dependencies, children, key_holders }
-        }),
+        blocked: view.blocked_by.map(
+            |read::Obstacles { dependencies, waits_for_children: children, slot_holder_ids: key_holders }| {
+                v1::Blocked { dependencies, children, key_holders }
+            },
+        ),
         child_counts: view.child_counts.map(counts),
         dependencies: view.content.as_ref().map(dependencies).unwrap_or_default(),
         blocks_others: view.blocks_others,
@@ -158,13 +165,13 @@ fn counts(counts: ChildCounts) -> v1::ChildCounts {
     v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
 }
 
-fn state(outcome: Outcome) -> TriggerState {
+fn state(outcome: TriggerStatus) -> TriggerState {
     match outcome {
-        Outcome::Scheduled => TriggerState::Scheduled,
-        Outcome::Fired | Outcome::Retrying => TriggerState::Fired,
-        Outcome::Completed => TriggerState::Completed,
-        Outcome::Cancelled => TriggerState::Cancelled,
-        Outcome::DeadLettered => TriggerState::DeadLettered,
-        Outcome::Aborted => TriggerState::Aborted,
+        TriggerStatus::Scheduled => TriggerState::Scheduled,
+        TriggerStatus::Fired | TriggerStatus::Retrying => TriggerState::Fired,
+        TriggerStatus::Completed => TriggerState::Completed,
+        TriggerStatus::Cancelled => TriggerState::Cancelled,
+        TriggerStatus::DeadLettered => TriggerState::DeadLettered,
+        TriggerStatus::Aborted => TriggerState::Aborted,
     }
 }

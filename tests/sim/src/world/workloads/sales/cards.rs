@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use checkers::sales::{CardAction, CardCall, CardOutcome};
-use domain::sale::{Answer, Kind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
+use domain::sale::{Answer, CommandKind, Order, RefundOrder, ReturnVoucher, UseVoucher, Voucher};
 use domain::{CommandOutcome, Refusal};
 
 use super::Asked;
@@ -45,12 +45,12 @@ impl Cards {
     }
 
     /// Returns the command that undoes a doubtful use, if there is one.
-    pub(super) fn undo_doubtful(&mut self) -> Option<(Kind, Asked)> {
+    pub(super) fn undo_doubtful(&mut self) -> Option<(CommandKind, Asked)> {
         self.doubtful.pop().map(|request| self.send(request, CardAction::Return))
     }
 
     /// Returns a command about a card of these orders, or about an earlier request.
-    pub(super) fn next_request(&mut self, orders: &[&Order]) -> Option<(Kind, Asked)> {
+    pub(super) fn next_request(&mut self, orders: &[&Order]) -> Option<(CommandKind, Asked)> {
         let (request, action) = match self.rng.below(100) {
             0..40 => self.add(orders, CardAction::Use)?,
             40..46 => self.add(orders, CardAction::Refund)?,
@@ -83,24 +83,24 @@ impl Cards {
         Some((self.requests.len() - 1, action))
     }
 
-    fn send(&self, number: usize, action: CardAction) -> (Kind, Asked) {
+    fn send(&self, number: usize, action: CardAction) -> (CommandKind, Asked) {
         let Request { order, voucher, code, .. } = &self.requests[number];
         let (code, request) = (code.clone(), Bytes::copy_from_slice(&(number as u128).to_be_bytes()));
         let kind = match action {
-            CardAction::Use(amount_won) => Kind::UseVoucher(UseVoucher {
+            CardAction::Use(amount_won) => CommandKind::UseVoucher(UseVoucher {
                 code_hash: code,
                 request_id: request,
                 amount_won,
                 ..UseVoucher::default()
             }),
-            CardAction::Return => Kind::ReturnVoucher(ReturnVoucher {
+            CardAction::Return => CommandKind::ReturnVoucher(ReturnVoucher {
                 code_hash: code,
                 use_request_id: request,
                 ..ReturnVoucher::default()
             }),
             CardAction::Refund(won) => {
                 let (sale, order, voucher) = (SHOP.into(), order.clone(), *voucher as u32 + 1);
-                Kind::RefundOrder(RefundOrder { sale, order, won, voucher, request_id: request })
+                CommandKind::RefundOrder(RefundOrder { sale, order, won, voucher_number: voucher, request_id: request })
             }
         };
         (kind, Asked::Card(Sent { request: number, action }))

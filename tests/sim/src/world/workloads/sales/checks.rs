@@ -25,7 +25,7 @@ impl World {
         let Some(sales) = &mut self.sales else { return };
         let answer = match answer {
             Ok(Response::Decided(Answer::Business(body))) => Some(Ok(Reply::decode(body.clone())
-                .and_then(Reply::decode_business_answer::<sale::Sales>)
+                .and_then(Reply::decode_business_answer::<sale::SaleBusiness>)
                 .expect("an answer of sales"))),
             Ok(Response::Decided(Answer::Refused(Refused::Business(body)))) => {
                 Some(Err(Refusal::decode(body.clone()).expect("a refusal of sales")))
@@ -56,8 +56,10 @@ impl World {
     pub fn changed_sales(&self, writes: &[Write]) -> Vec<&'static str> {
         let changes = |id: &&str| {
             let tables = [keys::ITEM, keys::ITEM_COUNTS, keys::ORDER, keys::PLACE_IN_LINE];
-            let (starts, line) =
-                (tables.map(|tag| keys::first_field_range(tag, NAMESPACE, id).0), keys::line_counters(NAMESPACE, id));
+            let (starts, line) = (
+                tables.map(|tag| keys::sale_or_subject_range(tag, NAMESPACE, id).0),
+                keys::line_counters(NAMESPACE, id),
+            );
             let is_own = |key: &[u8]| key == line || starts.iter().any(|start| key.starts_with(start));
             writes.iter().any(|write| matches!(write, Write::Put { key, .. } if is_own(key)))
         };
@@ -122,7 +124,7 @@ impl World {
 
 /// Records the captures and refunds of a sale's payments.
 fn read_provider(provider: &Provider, sale: &str, seen: &mut Seen) {
-    let is_own = |payment: &str| subject::parse_order(payment).is_some_and(|(of, _)| of == sale);
+    let is_own = |payment: &str| subject::parse_sale_and_order(payment).is_some_and(|(of, _)| of == sale);
     for capture in provider.captures.iter().filter(|one| is_own(&one.gift.id)) {
         *seen.kept.entry(capture.gift.id.clone()).or_default() += capture.won.cast_signed();
     }
@@ -138,7 +140,7 @@ fn read_wallet(replicas: &[&Node], user: &str, seen: &mut Seen) -> i64 {
     if !movements.is_empty() {
         seen.kept.insert(user.to_owned(), wallets::topped_up_won(&movements) - balance_won);
     }
-    for refund in movements.into_iter().filter(|movement| movement.kind() == wallet::Kind::Refund) {
+    for refund in movements.into_iter().filter(|movement| movement.kind() == wallet::MovementKind::Refund) {
         *seen.refunded.entry(refund.reference).or_default() += refund.won;
     }
     balance_won

@@ -3,8 +3,8 @@
 
 use checkers::sales::Seen;
 use domain::sale::{
-    self, CancelOrder, GiftCardTerms, Item, Kind, Order, OrderState, PlaceOrder, PutSale, RefundOrder, Sale, SeatBlock,
-    UseVoucher,
+    self, CancelOrder, CommandKind, GiftCardTerms, Item, Order, OrderState, PlaceOrder, PutSale, RefundOrder, Sale,
+    SeatBlock, UseVoucher,
 };
 use executor::Outcome;
 use scheduler::store::Read;
@@ -56,7 +56,7 @@ impl Shop {
     }
 
     /// Returns the next command of a caller.
-    pub(super) fn next_request(&mut self, rows: &dyn Read, began_ms: u64) -> (Kind, Asked) {
+    pub(super) fn next_request(&mut self, rows: &dyn Read, began_ms: u64) -> (CommandKind, Asked) {
         if let Some(request) = self.cards.undo_doubtful() {
             return request;
         }
@@ -77,7 +77,7 @@ impl Shop {
         let (cards, others): (Vec<&Order>, Vec<&Order>) = orders
             .iter()
             .filter(|order| matches!(order.state(), OrderState::Pending | OrderState::Completed))
-            .partition(|order| order.item == CARD && order.may_show_vouchers());
+            .partition(|order| order.item == CARD && order.is_completed_cancelled_or_refunded());
         let request = match self.rng.below(100) {
             0..55 => self.cards.next_request(&cards),
             55..61 => self.rng.pick(&cards).map(|order| self.cancel(order)),
@@ -87,7 +87,7 @@ impl Shop {
         request.unwrap_or_else(|| self.order(&others))
     }
 
-    fn put(&mut self, began_ms: u64) -> Kind {
+    fn put(&mut self, began_ms: u64) -> CommandKind {
         let closes_at = began_ms + if self.ends_early { MIDNIGHT_MS * 3 / 2 } else { YEAR_MS };
         let item = |id: &str, stock| Item {
             id: id.into(),
@@ -108,11 +108,11 @@ impl Shop {
         let coupon =
             Item { id: APPROVED[0].into(), price_won: 0, pay_within: 0, approve_within: HOLD_MS, ..bundle.clone() };
         let sale = Some(Sale { id: SHOP.into(), opens_at: began_ms, closes_at, ..Sale::default() });
-        Kind::Put(PutSale { sale, items: vec![card, adult, youth, coupon, bundle], ..PutSale::default() })
+        CommandKind::Put(PutSale { sale, items: vec![card, adult, youth, coupon, bundle], ..PutSale::default() })
     }
 
     /// Places an order. `live` are the orders that hold or have units.
-    fn order(&mut self, live: &[&Order]) -> (Kind, Asked) {
+    fn order(&mut self, live: &[&Order]) -> (CommandKind, Asked) {
         self.orders += 1;
         let (item, end) = match (self.rng.below(10), self.rng.below(2) as usize) {
             (0..3, _) => (CARD, ""),
@@ -130,34 +130,44 @@ impl Shop {
         }
         let (user, codes) = (buyer(self.rng.below(BUYERS)), (0..units).map(|_| code(&mut self.rng)).collect());
         let (sale, item) = (SHOP.into(), item.into());
-        (Kind::PlaceOrder(PlaceOrder { sale, id, item, user, units, codes, seats, ..PlaceOrder::default() }), asked)
+        (
+            CommandKind::PlaceOrder(PlaceOrder { sale, id, item, user, units, codes, seats, ..PlaceOrder::default() }),
+            asked,
+        )
     }
 
     /// Uses, refunds or cancels an order that has no gift card.
-    fn change(&mut self, order: &Order) -> (Kind, Asked) {
+    fn change(&mut self, order: &Order) -> (CommandKind, Asked) {
         let code = self.rng.pick(&order.vouchers).and_then(|voucher| voucher.code.clone());
         let request = request_id(&mut self.rng);
         match (self.rng.below(10), code) {
             (0..2, Some(code)) => (
-                Kind::UseVoucher(UseVoucher { code_hash: code.hash, request_id: request, ..UseVoucher::default() }),
+                CommandKind::UseVoucher(UseVoucher {
+                    code_hash: code.hash,
+                    request_id: request,
+                    ..UseVoucher::default()
+                }),
                 Asked::Other,
             ),
             // A card that is still being paid may be issued meanwhile, and only `Cards` records its refunds.
             (2, Some(_)) if order.item != CARD => {
                 let (sale, order, won) = (SHOP.into(), order.id.clone(), self.rng.between(1, 200));
-                (Kind::RefundOrder(RefundOrder { sale, order, won, voucher: 0, request_id: request }), Asked::Other)
+                (
+                    CommandKind::RefundOrder(RefundOrder { sale, order, won, voucher_number: 0, request_id: request }),
+                    Asked::Other,
+                )
             }
             _ => self.cancel(order),
         }
     }
 
-    fn cancel(&mut self, order: &Order) -> (Kind, Asked) {
+    fn cancel(&mut self, order: &Order) -> (CommandKind, Asked) {
         let (units, in_full) = (self.rng.below(2) as u32, self.rng.chance(400_000));
         let request = request_id(&mut self.rng);
         let asked = if in_full && order.item == CARD { Asked::FullRefundOfCard } else { Asked::Other };
         let (sale, order) = (SHOP.into(), order.id.clone());
         (
-            Kind::CancelOrder(CancelOrder {
+            CommandKind::CancelOrder(CancelOrder {
                 sale,
                 order,
                 units,

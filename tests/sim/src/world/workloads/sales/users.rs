@@ -3,12 +3,12 @@
 
 use bytes::Bytes;
 use domain::sale::{
-    self, CancelOrder, Item, Kind, LineAction, LineSettings, MoveInLine, Order, OrderState, PayOrder, PlaceOrder,
-    PlaceState, PutSale, RefundStep, Sale, SeatBlock,
+    self, CancelOrder, CommandKind, Item, LineAction, LineSettings, MoveInLine, Order, OrderState, PayOrder,
+    PlaceOrder, PlaceState, PutSale, RefundStep, Sale, SeatBlock,
 };
-use domain::secret::Secret;
+use domain::secret::HashedAndEncryptedSecret;
 use domain::{BusinessCommand, payment, wallet};
-use scheduler::command::{Business, Kind as Proposed};
+use scheduler::command::{Business, CommandKind as Proposed};
 use scheduler::store::Read;
 use scheduler::upgrade::LEVEL_0_3;
 
@@ -36,9 +36,9 @@ impl World {
                 return self.invent_top_up();
             }
             let user = if at_shop { buyer(sales.rng.below(BUYERS)) } else { user(sales.rng.below(USERS)) };
-            let (kind, id) = (wallet::Kind::Charge.into(), "once".into());
-            let charge = wallet::Command { kind, user, id, won: CHARGE_WON, ..Default::default() };
-            (BusinessCommand::wrap::<wallet::Wallets>(&charge), About::Nothing)
+            let (kind, id) = (wallet::MovementKind::Charge.into(), "once".into());
+            let charge = wallet::Command { kind, user, deduplication_id: id, won: CHARGE_WON, ..Default::default() };
+            (BusinessCommand::wrap::<wallet::WalletBusiness>(&charge), About::Nothing)
         } else {
             let (kind, asked) = if at_shop {
                 sales.shop.next_request(&node.store, began_ms)
@@ -46,15 +46,15 @@ impl World {
                 let kind = (0..20).find_map(|_| sales.next_request(&node.store)).filter(|_| !sales.rng.chance(20_000));
                 (kind.unwrap_or_else(|| sales.put(began_ms)), Asked::Other)
             };
-            (BusinessCommand::wrap::<sale::Sales>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
+            (BusinessCommand::wrap::<sale::SaleBusiness>(&sale::Command { kind: Some(kind) }), About::Sale(asked))
         };
-        let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::Kind::Business(own)) };
+        let business = Business { namespace: NAMESPACE.to_owned(), body: encoded(domain::CommandKind::Business(own)) };
         Some((Rpc::Decide(Proposed::Business(business)), about))
     }
 }
 
 impl Sales {
-    fn put(&mut self, began_ms: u64) -> Kind {
+    fn put(&mut self, began_ms: u64) -> CommandKind {
         let line = Some(LineSettings { active_max: 6, active_for: 10_000, waiting_max: 12, ..LineSettings::DEFAULT });
         let (opens_at, closes_at) = (began_ms + 2_000, began_ms + YEAR_MS);
         let mug = Item {
@@ -71,11 +71,11 @@ impl Sales {
         let refund_steps = vec![RefundStep { days_before: 1, percent: 90 }];
         let show = Item { id: "show".into(), stock: SEATS, seats, starts_at: closes_at, refund_steps, ..mug.clone() };
         let sale = Some(Sale { id: SALE.into(), opens_at, closes_at, line, ..Sale::default() });
-        Kind::Put(PutSale { sale, items: vec![mug, show], ..PutSale::default() })
+        CommandKind::Put(PutSale { sale, items: vec![mug, show], ..PutSale::default() })
     }
 
     /// Returns the next command of a random user, or `None` if that user has nothing to do.
-    fn next_request(&mut self, rows: &dyn Read) -> Option<Kind> {
+    fn next_request(&mut self, rows: &dyn Read) -> Option<CommandKind> {
         let user = user(self.rng.below(USERS));
         let status = sale::line_status(rows, NAMESPACE, SALE, &user).ok()??;
         let orders = sale::orders_of_user(rows, NAMESPACE, &user, 0, 8).ok()?;
@@ -95,7 +95,7 @@ impl Sales {
                 (.., PlaceState::Waiting) => LineAction::Enter,
                 _ => LineAction::Join,
             };
-        Some(Kind::MoveInLine(MoveInLine {
+        Some(CommandKind::MoveInLine(MoveInLine {
             sale: SALE.into(),
             user,
             action: what.into(),
@@ -104,7 +104,7 @@ impl Sales {
         }))
     }
 
-    fn order(&mut self, user: String) -> Kind {
+    fn order(&mut self, user: String) -> CommandKind {
         self.orders += 1;
         let (id, units) = (format!("order-{}", self.orders), self.rng.between(1, 2) as u32);
         let (item, first) = (if self.rng.coin() { "show" } else { "mug" }, self.rng.between(1, u64::from(SEATS) - 1));
@@ -112,7 +112,7 @@ impl Sales {
         if self.rng.chance(self.wallet_ppm) {
             self.seen.from_wallet.insert(id.clone());
         }
-        Kind::PlaceOrder(PlaceOrder {
+        CommandKind::PlaceOrder(PlaceOrder {
             sale: SALE.into(),
             id,
             item: item.into(),
@@ -123,9 +123,9 @@ impl Sales {
         })
     }
 
-    fn cancel(&mut self, order: &Order) -> Kind {
+    fn cancel(&mut self, order: &Order) -> CommandKind {
         let (units, request) = (self.rng.below(2) as u32, request_id(&mut self.rng));
-        Kind::CancelOrder(CancelOrder {
+        CommandKind::CancelOrder(CancelOrder {
             sale: SALE.into(),
             order: order.id.clone(),
             units,
@@ -136,26 +136,26 @@ impl Sales {
 }
 
 /// Returns the command that pays an order. Every tenth card is declined.
-pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> Kind {
+pub(super) fn pay(rng: &mut Rng, order: &Order, from_wallet: bool) -> CommandKind {
     let (provider, payment_key) = match from_wallet {
         true => (payment::WALLET_PROVIDER, order.user.clone()),
         false => {
             let end = if order.number.is_multiple_of(10) { "-declined" } else { "" };
-            ("money", format!("key-{}{end}", order.qualified_id()))
+            ("money", format!("key-{}{end}", order.sale_and_order_id()))
         }
     };
     let payment = payment::PaymentAuthorization {
         provider: provider.into(),
         payment_key,
-        order_id: order.qualified_id(),
+        order_id: order.sale_and_order_id(),
         amount_won: order.price_won,
     };
     let codes = (0..order.units).map(|_| code(rng)).collect();
-    Kind::PayOrder(PayOrder { sale: order.sale.clone(), order: order.id.clone(), payment: Some(payment), codes })
+    CommandKind::PayOrder(PayOrder { sale: order.sale.clone(), order: order.id.clone(), payment: Some(payment), codes })
 }
 
-pub(super) fn code(rng: &mut Rng) -> Secret {
-    Secret { hash: request_id(rng), ciphertext: Bytes::new() }
+pub(super) fn code(rng: &mut Rng) -> HashedAndEncryptedSecret {
+    HashedAndEncryptedSecret { hash: request_id(rng), ciphertext: Bytes::new() }
 }
 
 pub(super) fn request_id(rng: &mut Rng) -> Bytes {

@@ -1,7 +1,7 @@
 //! Converts the rows of a sale to protocol messages, for the checkers.
 
 use checkers::sales::Snapshot;
-use domain::sale::{self, ItemStock, Order};
+use domain::sale::{self, ItemWithCounts, Order};
 use proto::sale::v1;
 use scheduler::store::Read;
 use scheduler::time::Timestamp;
@@ -12,7 +12,7 @@ use crate::world::workloads::gifts::NAMESPACE;
 
 pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
     let found = sale::get(rows, NAMESPACE, id).expect(READ).unwrap_or_default();
-    let counters = found.line.unwrap_or_default();
+    let counters = found.line_counters.unwrap_or_default();
     let line = found.sale.and_then(|sale| sale.line).map(|terms| v1::Line {
         active_max: terms.active_max,
         waiting: counters.waiting_count() as u32,
@@ -29,7 +29,7 @@ pub(super) fn snapshot(rows: &dyn Read, id: &str, now: Timestamp) -> Snapshot {
     }
 }
 
-fn item(stocked: ItemStock) -> v1::Item {
+fn item(stocked: ItemWithCounts) -> v1::Item {
     let free = stocked.free_units();
     let (item, counts) = (stocked.item.unwrap_or_default(), stocked.counts.unwrap_or_default());
     let block = |sale::SeatBlock { section, rows, seats_per_row, first_row }| v1::SeatBlock {
@@ -51,8 +51,8 @@ fn item(stocked: ItemStock) -> v1::Item {
         gift_card: item.gift_card.map(terms),
         approval_topic: item.approval_topic,
         free,
-        held: counts.held,
-        sold: counts.sold,
+        held: counts.held_units,
+        sold: counts.sold_units,
         used: counts.used,
         spent_won: counts.spent_won,
         results: Some(v1::Results {
@@ -70,9 +70,9 @@ pub(super) fn order(order: Order, now: Timestamp) -> v1::Order {
     let event = |one: &sale::Event| v1::OrderEvent { at: at(one.at), state: state(one.state()), what: String::new() };
     v1::Order {
         state: state(order.state_at(now)),
-        vouchers: order.vouchers.iter().filter(|_| order.may_show_vouchers()).map(voucher).collect(),
+        vouchers: order.vouchers.iter().filter(|_| order.is_completed_cancelled_or_refunded()).map(voucher).collect(),
         events: order.events.iter().map(event).collect(),
-        payment_order_id: order.qualified_id(),
+        payment_order_id: order.sale_and_order_id(),
         cancelled_units: order.cancelled_units(),
         expires_at: at(order.expires_at),
         id: order.id,

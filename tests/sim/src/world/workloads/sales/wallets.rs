@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::wallet::{self, Kind, Movement};
+use domain::wallet::{self, Movement, MovementKind};
 use domain::{BusinessCommand, payment, sale};
-use scheduler::command::{Business, Kind as Proposed};
+use scheduler::command::{Business, CommandKind as Proposed};
 
 use super::shop::{BUYERS, SHOP, buyer};
 use super::{READ, SALE, USERS, user};
@@ -32,9 +32,10 @@ impl World {
         let link = self.link.as_mut()?;
         let here: Vec<String> = users().filter(|user| of_wallet(user, PARTITIONS) == link.partition).collect();
         let (user, id) = (link.rng.pick(&here)?.clone(), format!("top-up-{}", link.rng.below(periods)));
-        let (kind, reference) = (Kind::Charge.into(), id.clone());
-        let command = wallet::Command { kind, user, id, refund_number: 0, reference, won: TOP_UP_WON };
-        let body = encoded(domain::Kind::Business(BusinessCommand::wrap::<wallet::Wallets>(&command)));
+        let (kind, reference) = (MovementKind::Charge.into(), id.clone());
+        let command =
+            wallet::Command { kind, user, deduplication_id: id, refund_number: 0, reference, won: TOP_UP_WON };
+        let body = encoded(domain::CommandKind::Business(BusinessCommand::wrap::<wallet::WalletBusiness>(&command)));
         Some((Rpc::Decide(Proposed::Business(Business { namespace: NAMESPACE.to_owned(), body })), About::Nothing))
     }
 }
@@ -53,7 +54,7 @@ pub(super) fn read(replicas: &[&Node], user: &str) -> (Vec<Movement>, i64) {
 
 /// Returns the sum of the top-ups. One that was applied twice counts once.
 pub(super) fn topped_up_won(movements: &[Movement]) -> i64 {
-    let top_ups = movements.iter().filter(|movement| movement.kind() == Kind::Charge);
+    let top_ups = movements.iter().filter(|movement| movement.kind() == MovementKind::Charge);
     let distinct: BTreeMap<&str, u64> = top_ups.map(|top_up| (top_up.reference.as_str(), top_up.won)).collect();
     distinct.values().sum::<u64>().cast_signed()
 }
@@ -75,17 +76,17 @@ pub(super) fn check(replicas: &[&Node]) -> Vec<(String, String)> {
         let (movements, balance_won) = read(replicas, &user);
         topped_up += topped_up_won(&movements);
         in_wallets += balance_won;
-        for movement in movements.iter().filter(|movement| movement.kind() != Kind::Charge) {
+        for movement in movements.iter().filter(|movement| movement.kind() != MovementKind::Charge) {
             let (actual, _) = effects.entry(movement.reference.clone()).or_default();
             match movement.kind() {
-                Kind::Refund => actual.refunded_won += movement.won,
+                MovementKind::Refund => actual.refunded_won += movement.won,
                 _ => actual.debits.push((user.clone(), movement.won)),
             }
         }
     }
     let rows = &replicas[FIRST].store;
     let orders = [SALE, SHOP].into_iter().flat_map(|id| sale::orders(rows, NAMESPACE, id, "", usize::MAX).expect(READ));
-    let payments = orders.filter_map(|order| payment::get(rows, NAMESPACE, &order.qualified_id()).expect(READ));
+    let payments = orders.filter_map(|order| payment::get(rows, NAMESPACE, &order.sale_and_order_id()).expect(READ));
     for payment in payments.filter(|payment| payment.is_from_wallet() && payment.captured_won > 0) {
         let refunded_won = payment.refunded_won();
         kept += payment.captured_won.cast_signed() - refunded_won.cast_signed();

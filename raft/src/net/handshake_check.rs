@@ -9,7 +9,7 @@ use bytes::Bytes;
 /// Each outgoing connection that carries Raft messages, calls or snapshots begins with one call to the peer's
 /// [`CallHandler`](crate::CallHandler). Nothing else is sent unless its reply is accepted, so a rejected peer receives
 /// no entry and no request for a vote. For this node it is unreachable.
-pub trait Admission: Debug + Send + Sync + 'static {
+pub trait HandshakeCheck: Debug + Send + Sync + 'static {
     /// Returns the request with which a connection begins.
     fn handshake_request(&self) -> Bytes;
 

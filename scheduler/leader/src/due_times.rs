@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use scheduler::injected_bugs::{self, Bug};
 use scheduler::lane::{Class, LaneId, Position};
-use scheduler::machine::Applied;
+use scheduler::machine::ApplyOutput;
 use scheduler::read;
 use scheduler::reply::Effect;
 use scheduler::store::{Read, StoreError};
@@ -45,7 +45,7 @@ impl AppliedEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextEntry {
     /// Soon, because the deletion of expired rows (the sweep) or the moves of linked triggers are unfinished.
-    Soon,
+    SoonForInternalWork,
     /// At this time.
     At(Timestamp),
     /// Nothing is pending.
@@ -86,9 +86,12 @@ impl DueTracker {
         for row in read::minute_counts(rows)? {
             wheel.load_minute(row.lane, row.minute, signed(row.count));
         }
-        // `follow_ups_end` is 0 if no follow-ups are queued.
-        *self =
-            DueTracker { wheel, rebuild_count: self.rebuild_count + 1, has_unfinished_work: meta.follow_ups_end > 0 };
+        // `stored_follow_ups_end` is 0 if no follow-ups are queued.
+        *self = DueTracker {
+            wheel,
+            rebuild_count: self.rebuild_count + 1,
+            has_unfinished_work: meta.stored_follow_ups_end > 0,
+        };
         Ok(())
     }
 
@@ -103,7 +106,7 @@ impl DueTracker {
 
     /// Updates the wheel from an applied entry. Calls `on_change` with the namespace and id of each record whose
     /// watchers must be notified.
-    pub fn handle_entry(&mut self, applied: Applied, mut on_change: impl FnMut(Arc<str>, String)) -> AppliedEntry {
+    pub fn handle_entry(&mut self, applied: ApplyOutput, mut on_change: impl FnMut(Arc<str>, String)) -> AppliedEntry {
         self.has_unfinished_work = applied.has_unfinished_work;
         let lanes = self.advance(applied.watermark);
         let for_dispatcher = |effect: Effect| match effect {
@@ -135,7 +138,7 @@ impl DueTracker {
     /// Returns when an entry is needed to advance the watermark.
     pub fn next_entry_needed(&self) -> NextEntry {
         if self.has_unfinished_work {
-            return NextEntry::Soon;
+            return NextEntry::SoonForInternalWork;
         }
         match self.wheel.next_due(self.wheel.now()) {
             None => NextEntry::Never,
@@ -224,7 +227,7 @@ mod tests {
         let position = Position { due: DUE, ..Position::default() };
         let inserted = Effect::Inserted { lane: LaneId::new(TopicId(2), Class::Normal), position };
         let fed = DueTracker::default()
-            .handle_entry(Applied { effects: vec![inserted.clone()], ..Applied::default() }, |_, _| ());
+            .handle_entry(ApplyOutput { effects: vec![inserted.clone()], ..ApplyOutput::default() }, |_, _| ());
         assert_eq!(fed.effects, [inserted]);
     }
 
@@ -233,10 +236,10 @@ mod tests {
     fn stored_follow_ups_are_owed_after_a_restart() {
         let mut rows = MemoryStore::default();
         let mut dues = DueTracker::default();
-        let meta = scheduler::record::Meta { follow_ups_end: 1, ..scheduler::record::Meta::initial() };
+        let meta = scheduler::record::Meta { stored_follow_ups_end: 1, ..scheduler::record::Meta::initial() };
         rows.write(vec![Write::Put { key: keys::meta().to_vec(), value: meta.to_value() }]);
         dues.rebuild_from_rows(&rows).expect("readable");
-        assert_eq!(dues.next_entry_needed(), NextEntry::Soon);
+        assert_eq!(dues.next_entry_needed(), NextEntry::SoonForInternalWork);
     }
 
     /// A snapshot replaces the rows while a slot is being counted. Fails if `finish_split` does not check which wheel
@@ -245,7 +248,7 @@ mod tests {
     fn a_count_for_a_replaced_wheel_is_ignored() {
         let lane = LaneId::new(TopicId(1), Class::Normal);
         let mut rows = MemoryStore::default();
-        rows.write(vec![Write::Add { key: keys::minute_counter(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
+        rows.write(vec![Write::Add { key: keys::due_in_minute_counter(Timestamp::MIN, lane).to_vec(), delta: 2 }]);
         let mut dues = DueTracker::default();
         let [before, now] = [(); 2].map(|()| {
             dues.rebuild_from_rows(&rows).expect("readable");

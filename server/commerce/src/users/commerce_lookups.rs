@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use node::call::Call;
+use node::call::CallContext;
 use node::error::Error;
 use rpc::auth::caller::Caller;
 use rpc::auth::commerce_lookups::CommerceLookups;
@@ -21,7 +21,7 @@ impl CommerceLookups for UserHandler {
 
     fn check_stream_limit(&self, token: &SessionToken) -> Result<(), Error> {
         // Each open stream of the user has such a subscription, to learn when its session ends.
-        if self.subscribe_to_user(token).other_subscriber_count() < super::sessions::STREAMS_PER_USER_MAX {
+        if self.subscribe_to_user_changes(token).other_subscriber_count() < super::sessions::STREAMS_PER_USER_MAX {
             return Ok(());
         }
         Err(Error::Overloaded {
@@ -38,14 +38,14 @@ impl CommerceLookups for UserHandler {
         UserHandler::restrict_to_own_records(self, caller, method, message).await
     }
 
-    async fn find_user_id(&self, namespace: &str, id_or_login: &str, call: Call) -> Option<String> {
+    async fn find_user_id(&self, namespace: &str, id_or_login: &str, call: CallContext) -> Option<String> {
         let (user_ref, partition) = self.parse_id_or_login(namespace, id_or_login).ok()?;
         let query = UserIdQuery { namespace: namespace.to_owned(), user_ref: Some(user_ref) };
         self.node.query_partition(partition, &query, call).await.ok().filter(|id| !id.is_empty())
     }
 
     fn voucher_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
-        self.sales.voucher_hash(namespace, code)
+        self.sales.parse_and_hash_voucher_code(namespace, code)
     }
 
     fn gift_code_hash(&self, namespace: &str, code: &str) -> Result<Bytes, Error> {
