@@ -1,6 +1,6 @@
 //! Compiles the .proto files without protoc (protox is pure Rust), and generates tables of their calls and limits.
 //!
-//! A **declared call** is a method with the option `bosingak.call.v1.call`. `src/calls.rs` has the types that its
+//! A method is a declared call if it has the option `bosingak.call.v1.call`. `src/calls.rs` has the types that its
 //! generated code uses.
 
 #[path = "build/limits.rs"]
@@ -97,7 +97,8 @@ fn generate_calls(pool: &DescriptorPool) -> BuildResult<String> {
         } else {
             "None".to_owned()
         };
-        // The option `once` marks a call that is not safe to retry.
+        // The option `once` marks a call that is not safe to retry. Nor is a call that expects a version and has no
+        // request id.
         let repeatable = match (bool_field(&call, "once"), has_field("expected_version") && !has_field("request_id")) {
             (true, _) => "false",
             (false, true) => "self.expected_version == 0",

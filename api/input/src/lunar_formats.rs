@@ -1,7 +1,7 @@
 //! Lunar dates as people type them: `lunar 2027-08-15`, `음 2027.8.15`, `2027년 음력 8월 15일`, `2028년 윤5월 1일`.
 //!
-//! A date is lunar if it has a marker such as `음력`, or names a leap month. The marker may come before the year, after
-//! the year, or after the day.
+//! A date is lunar if it has a marker such as `음력` ("lunar calendar"), or names a leap month (`윤`). The marker may come
+//! before the year, after the year, or after the day. `년`, `월`, `일` and `시` are year, month, day and hour.
 
 use std::fmt;
 
@@ -36,8 +36,8 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-/// Replaces a lunar date at the start of a text by its solar date, and keeps the rest: `음력 2027-08-15 09:00` becomes
-/// `2027-09-15 09:00`. Returns `None` if the text is not marked as lunar.
+/// Replaces a lunar date at the start of a text by its solar (Gregorian) date, and keeps the rest: `음력 2027-08-15
+/// 09:00` becomes `2027-09-15 09:00`. Returns `None` if the text is not marked as lunar.
 pub fn to_solar_if_marked_lunar(input: &str) -> Result<Option<String>, Error> {
     Ok(split_solar_date_and_rest(input)?
         .map(|(day, rest)| if rest.is_empty() { day.to_string() } else { format!("{day} {rest}") }))

@@ -8,8 +8,8 @@ use crate::raw::RawJson;
 /// The keys of the shorthand.
 pub(crate) const KEYS: &[&str] = &["date", "time"];
 
-/// Returns the JSON of the local time that `date` and `time` in an object stand for. A date without a time means its
-/// midnight. Fails if either is invalid, or if the object also has another kind of time.
+/// Returns the JSON of the local time that `date` and `time` in an object stand for, or `None` if it has neither. A
+/// date without a time means its midnight. Fails if either is invalid, or if the object also has another kind of time.
 pub(crate) fn expand_to_local_time(object: RawJson<'_>) -> Result<Option<String>, Error> {
     let time = object.get("time")?;
     let Some(date) = object.get("date")? else {

@@ -28,8 +28,8 @@ pub struct JsonOptions {
     pub accepts_date_shorthand: bool,
     /// The bytes are usually text, so requests and responses may also have them as a string.
     pub has_text_form: bool,
-    /// Protobuf cannot distinguish 0 or an empty list from "not set", so an explicit one in JSON becomes the sentinel
-    /// [`proto::NONE`], which is `u32::MAX`.
+    /// Protobuf cannot distinguish 0 or an empty list from "not set". So an explicit `0` or `[]` in JSON becomes the
+    /// sentinel [`proto::NONE`], which is `u32::MAX`.
     pub zero_means_none: bool,
 }
 

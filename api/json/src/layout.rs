@@ -32,7 +32,7 @@ pub(crate) struct JsonKey {
 }
 
 /// The way in which a key gives its field: `payload`, `payloadText` or `payloadJson`. Only a field with
-/// [`JsonOptions::has_text_form`] has the last two.
+/// [`JsonOptions::allows_bytes_as_text`] has the last two.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeySpelling {
     Plain,
@@ -62,6 +62,7 @@ pub(crate) struct FieldLayout {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cardinality {
+    /// A field that is not repeated.
     Single,
     List,
     /// A map with string keys. Other maps have the kind [`ValueKind::Unsupported`].

@@ -99,6 +99,7 @@ pub fn parse_batch_items<B: Name, I: Name + Default>(text: &str) -> Result<Vec<R
         }
         name != "items"
     });
+    // This only validates the other members, and finds `items` on the way.
     reader.encode_as_protobuf(batch_layout, &mut other_members)?;
     // If `items` is repeated, `get` checks that its values agree. That takes another pass over the text.
     let list = if list_count > 1 { document.json().get("items")? } else { list };

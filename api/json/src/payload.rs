@@ -50,6 +50,7 @@ pub(crate) fn write_canonical(json: &str, payload_form: PayloadForm, out: &mut V
 }
 
 struct PayloadWriter<'a, 'o> {
+    /// The unread input. Its tokens are brackets, strings, numbers and literals, but not commas or colons.
     tokens: Tokens<'a>,
     payload_form: PayloadForm,
     /// The length of `out` up to which keys are sorted.

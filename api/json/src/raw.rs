@@ -44,7 +44,7 @@ impl<'a> RawJson<'a> {
         Ok(std::iter::from_fn(move || contents.next().zip(contents.next())))
     }
 
-    /// Returns the members of an object whose keys are field names, including repeated ones.
+    /// Like [`map_entries`](Self::map_entries), but decodes each key as a field name.
     pub fn members(self) -> Result<impl Iterator<Item = Member<'a>> + Clone, Error> {
         // A key that cannot be decoded stays as it is, and matches no field.
         Ok(self.map_entries()?.map(|(key, value)| (key.decode_string().ok().flatten().unwrap_or(key.0.into()), value)))
@@ -74,7 +74,8 @@ impl<'a> RawJson<'a> {
         Error::for_whole_message(format!("expected {expectation}, got {}", truncate_for_error(&self.canonical_text())))
     }
 
-    /// Returns the canonical form, in which numbers keep their text. Falls back to the original text on an error.
+    /// Returns the canonical form. With `Exact`, numbers keep their text, and repeated keys their order. Falls back to
+    /// the original text on an error.
     fn canonical_text(self) -> Cow<'a, str> {
         let mut out = Vec::new();
         let written = payload::write_canonical(self.0, PayloadForm::Exact, &mut out).ok();

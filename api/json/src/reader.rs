@@ -172,6 +172,7 @@ impl RequestReader {
             wire::put_bytes(&mut self.out, layout.fields[local_field].number, &local.encode_to_vec());
             return Ok(local_field);
         }
+        // The spellings of a key are, for example, `payload`, `payloadText` and `payloadJson`.
         match (field.cardinality, key.spelling) {
             (Cardinality::List, _) => self.encode_list(field, value)?,
             (Cardinality::Map, _) => self.encode_map(field, value)?,

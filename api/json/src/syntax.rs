@@ -34,7 +34,7 @@ impl<'a> Document<'a> {
     }
 }
 
-/// Checks a text with any number of values, such as one on each line.
+/// Checks the syntax of a text with any number of values, such as one on each line, and returns them.
 pub fn split_values(text: &str) -> Result<Vec<RawJson<'_>>, Error> {
     let values = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>();
     values.map(|value| value.map(|value| RawJson(value.get())).map_err(|error| syntax_error("", &error))).collect()

@@ -183,6 +183,7 @@ impl<'a> ResponseWriter<'a, '_> {
     fn write_base64(&mut self, bytes: &[u8]) -> Option<()> {
         self.out.push(b'"');
         let start = self.out.len();
+        // `true`: with padding.
         self.out.resize(start + base64::encoded_len(bytes.len(), true)?, 0);
         BASE64_STANDARD.encode_slice(bytes, &mut self.out[start..]).ok()?;
         self.out.push(b'"');

@@ -1,5 +1,5 @@
-//! Generates the tables of `src/limits.rs`: every method, and the fields (the `Shape`) of every message that a request
-//! can contain.
+//! Generates the tables with which `src/limits.rs` counts the items of a request's lists before it is decoded: every
+//! method, and the fields (the `Shape`) of every message that a request can contain.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;

@@ -1,4 +1,5 @@
-//! Helpers for trigger requests and Transact operations, shared by the server and clients.
+//! Helpers for trigger requests and for the operations of `Transact`, the call that changes several triggers
+//! atomically. The server and the clients share them.
 
 use crate::v1::operation::Operation as Kind;
 use crate::v1::{CancelRequest, IfExists, Operation, RescheduleRequest, RunNowRequest, ScheduleRequest};

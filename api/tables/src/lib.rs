@@ -6,7 +6,7 @@
 //! - [`spreadsheet`]: the reader for CSV and workbooks.
 //! - [`import`]: turns rows into requests, and compares them with what exists.
 //! - [`csv_file`]: the writer. [`orders`] has the columns of an export.
-//! - [`events`]: the table that shows the stored texts of gifts and orders in plain English and Korean.
+//! - [`events`]: translates the texts in the stored histories of gifts and orders into plain English and Korean.
 //! - [`text`]: shortens and escapes the text of a cell for a message.
 
 #[macro_use]

@@ -54,6 +54,7 @@ pub fn to_csv_row(order: &Order) -> [String; 15] {
         escape_for_excel(&order.given_by),
         order.vouchers.iter().filter(|voucher| is_voucher_used(voucher)).count().to_string(),
         order.vouchers.iter().map(|voucher| voucher.spent_won).sum::<u64>().to_string(),
+        // The reason, if the executor that approves orders rejected this one.
         escape_for_excel(&order.rejection),
     ]
 }

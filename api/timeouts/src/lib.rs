@@ -19,7 +19,7 @@ pub const PING_TIMEOUT: Duration = Duration::from_secs(3);
 pub const DISCONNECT_DETECTION_MAX: Duration = PING_INTERVAL.saturating_add(PING_TIMEOUT);
 
 /// The interval and the timeout of a node's pings to its clients. A client may pause for garbage collection, and
-/// replaces a dead connection by itself, so the node can be patient.
+/// replaces a dead connection by itself, so the node can wait longer.
 pub const CLIENT_PING_INTERVAL: Duration = PING_TIMEOUT.saturating_mul(5);
 
 /// The pause after which an executor asks for the leaders again. A frozen leader keeps its streams open, and the

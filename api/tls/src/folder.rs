@@ -128,8 +128,8 @@ impl SecretsFolder {
         self.distribute_file(nodes, GIFT_KEY_FILE, |_| Ok(new_secret() + "\n"))
     }
 
-    /// Copies the keys file to the nodes that lack it. If no node has it, creates it with an operator key, and writes
-    /// that key's access file.
+    /// Copies the API keys file to the nodes that lack it. If no node has it, creates it with an operator key and a
+    /// secret by which the nodes recognize each other's calls, and writes the operator's access file.
     pub fn ensure_nodes_have_api_keys(&mut self, nodes: &[u64], addresses: &[String]) -> Result<(), Error> {
         self.distribute_file(nodes, API_KEYS_FILE, |folder| {
             // The key's id is also the name of its role.

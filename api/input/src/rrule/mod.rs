@@ -3,6 +3,8 @@
 //!
 //! A period is one day, week, month or year, according to FREQ. Most rules can test a day by itself. BYSETPOS and SKIP
 //! depend on the other days of the period, so these rules list the whole period.
+//!
+//! `describe` puts a rule into words, and `scale` has the calendars in which a rule counts its months and years.
 
 mod describe;
 mod parse;
@@ -24,6 +26,7 @@ pub struct Rrule {
     frequency: Frequency,
     interval: i32,
     week_start: Weekday,
+    /// BYMONTH. Each is the number of a month, and whether it is a leap month.
     months: Vec<MonthCode>,
     /// Negative days count from the end of the month.
     month_days: Vec<i32>,
@@ -58,7 +61,7 @@ enum RuleEnd {
     UntilUtc(DateTime),
 }
 
-/// The treatment of a day or a leap month that does not exist.
+/// SKIP: the treatment of a day or a leap month that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MissingDatePolicy {
     Omit,
@@ -164,6 +167,7 @@ impl Rrule {
 
     /// Returns the dates of a period. With SKIP it adds those of both neighbours, which can move into the period.
     fn dates_around(&self, period: DayRange) -> BTreeSet<Date> {
+        // These positions are outside the period: the day before it, and the day after it.
         let neighbours =
             [0, period.length + 1].into_iter().filter(|_| self.missing_date_policy != MissingDatePolicy::Omit);
         let periods = neighbours.filter_map(|position| self.period_of(period.day_at(position)?)).chain([period]);

@@ -28,6 +28,7 @@ fn translate(stored: &str, language: fn([&'static str; 3]) -> &'static str) -> S
         let value = parameters.iter().find(|(parameter, _)| *parameter == name).map_or("", |(_, value)| value);
         translated += before;
         translated += &match name {
+            // A cause may itself be a stored text.
             "cause" => translate(value, language),
             "channel" => CHANNELS
                 .iter()

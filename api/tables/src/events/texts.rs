@@ -12,8 +12,8 @@ pub(super) const CHANNELS: &[[&str; 3]] = &[
 
 /// The stored text, its English form and its Korean form. The first row that matches is used.
 ///
-/// `{name}` stands for a parameter. `{cause}` may itself be a stored text, and is translated too. So are the
-/// channels in `{channel}` and `{errors}`.
+/// `{name}` stands for a parameter, and `{by}` is the person who acted. `{cause}` may itself be a stored text, and is
+/// translated too. So are the channels in `{channel}` and `{errors}`.
 pub(super) const TEXTS: &[[&str; 3]] = &[
     // Manual refunds. They come first, because a note may end like any other text.
     [

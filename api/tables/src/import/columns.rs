@@ -94,6 +94,7 @@ pub fn parse_mapping(text: &str) -> Result<(Field, String), Message> {
 /// Returns the advice for a column that looks like a part of the due date, but may be ordinary data. It continues a
 /// sentence after "or".
 pub(super) fn advice_to_map_as_other(header: &str) -> Message {
+    // The texts are for the CLI, the console in English, and the console in Korean.
     message!(
         cli: "pass --column \"other={header}\" if it does not concern the due date",
         "enter other={header} in ‘Map columns’ if it does not concern the due date",

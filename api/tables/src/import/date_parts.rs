@@ -1,5 +1,5 @@
 //! Finds unmapped columns that hold a time zone or another part of a due date, which the import would otherwise
-//! silently ignore. An unmapped column is one that has no [`Field`].
+//! silently ignore. A column is unmapped if the import has given it no meaning (no [`Field`]).
 //!
 //! The module `time_column` looks for the time of day, and `lunar` for markers of lunar dates.
 

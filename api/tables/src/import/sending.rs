@@ -18,6 +18,7 @@ pub trait BatchSender {
     fn should_stop_import(error: &Self::Error) -> bool;
 }
 
+/// The outer error means that the batch could not begin. An inner error belongs to one row.
 pub type BatchResults<E> = Result<Vec<Result<RowResult, E>>, E>;
 
 /// Sends the rows at these indexes. After a fatal error, it records the other results of that batch and returns the

@@ -1,6 +1,7 @@
 //! The table of an import. Checks its columns, and turns each row into a request or an error.
 //!
 //! `message!` takes an English and a Korean text for the console. A first text after `cli:` is the CLI's own wording.
+//! Variables in a leading `[...]` are messages themselves, and are inserted in the matching language.
 
 use std::collections::BTreeMap;
 
@@ -51,7 +52,7 @@ impl ImportTable {
     pub fn read(bytes: &[u8], settings: &Settings) -> Result<ImportTable, Message> {
         let ReadOptions { sheet, column_mappings: columns, ignored_headers: ignored } = &settings.read_options;
         // The mappings `lunar=HEADER` and `other=HEADER` may each name several columns. They are set aside as
-        // declarations, and applied after the table is read.
+        // `declared`, and applied after the table is read.
         let is_declared = |(field, _): &(Field, String)| MAPPING_ONLY_FIELDS.iter().any(|(other, _)| other == field);
         let (declared, columns): (Vec<_>, Vec<_>) = columns.iter().cloned().partition(is_declared);
         let read_options =
@@ -81,7 +82,7 @@ impl ImportTable {
         Ok(import)
     }
 
-    /// Fails if a header is ambiguous, a chosen column or the id is missing, or there are no rows.
+    /// Fails if a header is ambiguous, an explicitly mapped column or the id column is missing, or there are no rows.
     fn check_layout(&self, read_options: &ReadOptions<Field>) -> Result<(), Message> {
         let columns = &self.table.columns;
         // A note in a header may name a time zone, as in "due (UTC)", so it must not be ignored silently.

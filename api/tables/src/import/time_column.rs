@@ -1,4 +1,5 @@
-//! Looks for a time of day in the unmapped columns, which are those without a field.
+//! Looks for a time of day in the unmapped columns of an imported spreadsheet: those that are not assigned to a field
+//! of the trigger, such as its due time.
 //!
 //! A date without a time is due at midnight. If the time is in a column whose header is not known, a whole campaign
 //! would be sent at night. So a column that clearly holds the time is used, and one that may hold it is an error.
@@ -207,6 +208,7 @@ fn check_am_pm_and_minutes(
             let number = row.number;
             let header = &column.header;
             let text = row.cell(column.index);
+            // Mapping a column as `other` declares that it does not concern the due date.
             let alternative = advice_to_map_as_other(header);
             return Err(message!(
                 [problem, alternative]

@@ -27,6 +27,7 @@ const TRIGGER_FIELDS: [Field; 6] = [Field::Id, Field::Due, Field::TimeOfDay, Fie
 /// The options of an import of triggers.
 pub struct TriggerImport {
     pub labels: BTreeMap<String, String>,
+    /// Whether a due time may be in the past. Such a trigger fires at once.
     pub allow_past: bool,
 }
 
@@ -111,6 +112,7 @@ impl RowKind for TriggerImport {
         };
         let expected = message!("at most 64 KiB", "페이로드는 64 KiB 이내여야 합니다.");
         cells.reject_unless(payload.len() <= PAYLOAD_BYTES_MAX, Field::Payload, expected);
+        // `due.local` is `None` for a time with a UTC offset.
         let when = due.map(|due| due.local.clone().map_or_else(|| when::When::At(due.to_proto()), when::When::Local));
         let id = id.to_owned();
         let payload = payload.into();
@@ -122,7 +124,8 @@ impl RowKind for TriggerImport {
 impl TriggerImport {
     /// Names the first difference between a request and the trigger that has its id.
     pub fn first_differing_field(stored: &Trigger, request: &ScheduleRequest, due: &DueTime) -> Option<Message> {
-        // A trigger that has ended keeps neither its payload nor its requested due time.
+        // A trigger whose requested time was in the past is due at its creation, and `requested_due` has the past time.
+        // A trigger that has ended keeps neither `requested_due` nor its payload.
         let has_ended =
             matches!(stored.state(), TriggerState::Completed | TriggerState::Cancelled | TriggerState::Aborted);
         let fired_at_once = has_ended

@@ -25,7 +25,7 @@ pub trait Field: Copy + Ord + 'static {
 pub struct ReadOptions<F> {
     /// The name of the sheet to read (`--sheet`). With `None`, the sheet is chosen by its headers.
     pub sheet: Option<String>,
-    /// Fields with the header of their column.
+    /// Fields for which the user has named the column, each with that column's header.
     pub column_mappings: Vec<(F, String)>,
     /// The headers of columns to leave out.
     pub ignored_headers: Vec<String>,

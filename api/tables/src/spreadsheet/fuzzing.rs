@@ -13,7 +13,7 @@ use super::{Field, ReadOptions, Table};
 /// reader's budget is only 1 MiB, so that small inputs reach it. The allocation limit is higher, because a single
 /// binary record may still have 8 MiB.
 pub const TARGETS: &[Target] = &[Target::new("tables-reader", read).input_count(2_000).allocated_bytes_max(16 << 20)];
-/// It separates the parts of a workbook in an input.
+/// The byte that separates the parts of a workbook in an input.
 const SEPARATOR: u8 = b'~';
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

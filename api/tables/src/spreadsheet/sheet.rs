@@ -70,7 +70,7 @@ impl<'a> Sheet<'a> {
         }
     }
 
-    /// Adds a cell. Rows must arrive in order.
+    /// Adds a cell. Rows must arrive from top to bottom.
     pub fn put_cell(&mut self, row: u32, column: u32, text: &str) -> Result<(), Message> {
         self.put_content(row, column, CellContent::Inline(trim_or_empty_if_invisible(text)))
     }

@@ -112,6 +112,8 @@ impl<'a> BestSheetChooser<'a> {
                 message!(cli: "it has no visible table", "the file has no visible table", "파일에 보이는 표가 없습니다.")
             } else {
                 let names = list_names(&selectable);
+                // `[names]` marks a variable that is itself a message. The texts are for the CLI, and for the console
+                // in English and Korean.
                 message!(
                     [names] cli: "choose one of the sheets {names} with --sheet",
                     "enter one of the sheets {names} in the field ‘Sheet’",

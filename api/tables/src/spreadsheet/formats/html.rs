@@ -118,6 +118,7 @@ struct OpenTable {
 }
 
 struct OpenCell {
+    /// The row and the column, from 0.
     position: (u32, u32),
     text: String,
 }

@@ -32,6 +32,7 @@ pub fn is_encrypted(archive: &mut Archive<'_>) -> bool {
     has_encryption_data
 }
 
+/// Passes each sheet of the file to `chooser`, which keeps only the one to import.
 pub fn read(archive: &mut Archive<'_>, chooser: &mut BestSheetChooser<'_>) -> Result<(), Message> {
     let mut style = None;
     let mut hidden_styles = BTreeSet::new();

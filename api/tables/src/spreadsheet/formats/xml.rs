@@ -82,7 +82,7 @@ pub fn walk(
 /// Returns the values of attributes, whatever their prefix is.
 pub fn attributes<'a, const N: usize>(element: &'a BytesStart<'_>, names: [&str; N]) -> [Option<Cow<'a, str>>; N] {
     let mut values = [const { None }; N];
-    // The check for duplicates would keep every name.
+    // The parser's check for duplicate attributes is off, because it would keep every name in memory.
     for attribute in element.attributes().with_checks(false).flatten() {
         let name = attribute.key.local_name().into_inner();
         if let Some(index) = names.iter().position(|wanted| *wanted == name).filter(|index| values[*index].is_none()) {

@@ -44,7 +44,7 @@ const NO: [&str; 13] = [
 ];
 /// The headers of family names, which can be 음, 양 or 윤.
 const SURNAME_HEADERS: [&str; 5] = ["성", "성씨", "surname", "lastname", "familyname"];
-/// No marker is longer. The limit keeps long texts from being normalized.
+/// The size limit of a mark, and of the examined part of a header. It keeps long texts from being normalized.
 const MARKER_BYTES_MAX: usize = 64;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,13 +62,14 @@ pub enum MarkerSubject {
     Lunar,
     /// Whether a date is solar, as under 양력.
     Solar,
-    /// Whether a date is in a leap month, as under 윤달여부.
+    /// Whether a date is in a leap month, as under 윤달여부 (leap month or not).
     Leap,
     /// The calendar of a date, solar or lunar, as under 양/음.
     Calendar,
     /// The kind of month, ordinary or leap, as under 평/윤.
     Month,
-    /// None: the header is neutral, such as 구분 (type) or 비고 (remarks), and only some of its values may be marks.
+    /// No question: the header is unrelated or neutral, such as 구분 (type) or 비고 (remarks), and only some of its values
+    /// may be marks.
     Remark,
 }
 
@@ -266,7 +267,7 @@ fn remove_word(text: String, word: &&str) -> String {
     text.replace(word, "")
 }
 
-/// Returns the subject of a header that has other words too, as 음력사용 does.
+/// Returns the subject of a header that has other words too, as 음력사용 (uses the lunar calendar) does.
 fn mentioned_subject(normalized: &str) -> Option<MarkerSubject> {
     // The Lunar New Year is the subject of many campaigns.
     if normalized.contains("newyear") || normalized.contains("음력설") {

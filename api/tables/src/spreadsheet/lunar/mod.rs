@@ -1,5 +1,7 @@
-//! Applies marker columns, which state for each row whether its date is in the Korean lunar calendar. Typical headers
-//! are 음력 (lunar), 양/음 (solar or lunar) and 윤달 (leap month). The module `marker` recognizes and reads one such column.
+//! Applies marker columns (*markers*), which state for each row whether its date is in the Korean lunar calendar.
+//! Typical headers are 음력 (lunar), 양/음 (solar or lunar) and 윤달 (leap month). The module `marker` recognizes and reads
+//! one such column. A marker's *subject* is the question that its header asks, and a *mark* is the meaning of one of
+//! its cells.
 //!
 //! A list may have a birthday beside the date that a command reads, so a marker is applied only if it clearly belongs
 //! to that date. If it clearly belongs to another column, there is a warning. Otherwise the table is rejected.
@@ -76,8 +78,8 @@ enum MarkerTarget {
 }
 
 impl LunarColumns {
-    /// Finds the markers of the dates in `field`, among the columns that have no field. `user_mapped_indexes` has the
-    /// columns that the user named as markers.
+    /// Finds the markers of the dates in `field`, among the columns that are mapped to no field of the import.
+    /// `user_mapped_indexes` has the columns that the user named as markers.
     pub fn find<F: Field>(
         table: &Table<F>,
         field: F,
@@ -125,6 +127,7 @@ impl LunarColumns {
                 }
                 MarkerTarget::Unclear => {
                     let dates = truncate_to_width(&date.header, 60);
+                    // The text after `cli:` is for the CLI, because it names a flag.
                     let text = message!(
                         cli: "it may or may not make the dates in {dates:?} lunar: mark them in their cells, as in 음력 \
                               2027-08-15, and leave the column out with --ignore-column",
@@ -325,6 +328,7 @@ fn marker_target<F>(marker: &MarkerColumn, date: &Column<F>, others: &[&Column<F
 
     // Dates that are declared as solar have been converted already.
     let is_converted = is_solar && !marker_has_dates() || names_other_date && (is_send_date || marker_has_dates());
+    // `likelihood` is how well the header fits a marker. Under an `Unlikely` one, the values have another explanation.
     if is_converted || marker.likelihood == MarkerLikelihood::Unlikely && !is_date_personal {
         MarkerTarget::OtherColumn
     } else if marker.likelihood != MarkerLikelihood::Likely {

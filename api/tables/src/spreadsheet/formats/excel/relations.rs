@@ -16,13 +16,14 @@ const RELATION_BYTES: usize = 128;
 pub struct Relations(BTreeMap<String, Target>);
 
 enum Target {
-    /// The index of its part, unless that is missing.
+    /// The index of the sheet's part in the archive, or `None` if the part is missing.
     Worksheet(Option<usize>),
     Other,
 }
 
 impl Relations {
-    /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash.
+    /// Reads the relationships of the part `workbook` in `folder`. The folder is empty or ends with a slash. The error
+    /// is a localized text for the user.
     pub fn read(archive: &mut Archive<'_>, folder: &str, workbook: &str) -> Result<Relations, Message> {
         let part = archive.require_part_index(&format!("{folder}_rels/{workbook}.rels"))?;
         let budget = archive.budget;
@@ -41,7 +42,7 @@ impl Relations {
         Ok(Relations(paths.into_iter().map(|(id, path)| (id, target(path))).collect()))
     }
 
-    /// Lists a sheet in the workbook, unless it is a chart, a dialog or a macro.
+    /// Adds a sheet to the workbook, unless it is a chart, a dialog or a macro.
     pub fn add_sheet(&self, workbook: &mut Workbook, id: &str, name: &str, is_hidden: bool) -> Result<(), Message> {
         match self.0.get(id) {
             Some(Target::Worksheet(part)) => workbook.add_sheet(name, is_hidden, *part),

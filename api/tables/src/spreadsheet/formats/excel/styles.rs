@@ -22,6 +22,7 @@ const DAY_MILLIS: i64 = 86_400_000;
 /// The number format of each style of a workbook.
 #[derive(Default)]
 pub struct Styles {
+    /// Whether dates count their days from 1904 instead of 1900.
     pub uses_1904_epoch: bool,
     /// The formats that the workbook defines, by their id.
     formats: BTreeMap<u32, NumberFormat>,

@@ -52,6 +52,7 @@ pub fn read(bytes: &[u8], chooser: &mut BestSheetChooser<'_>) -> Result<(), Mess
     let stream = workbook_stream(bytes)?;
     chooser.budget.charge_memory(stream.len())?;
     let (workbook, text_encoding) = read_workbook(&stream, chooser.budget)?;
+    // `offset` is the start of the sheet's records in the stream.
     workbook.read_sheets(chooser, |offset, sheet| {
         sheet.warnings.push(ignored_formatting_warning("xls"));
         let records = stream.get(offset..).ok_or_else(record_too_short_error)?;
@@ -312,7 +313,7 @@ impl<'a> Record<'a> {
         }
     }
 
-    /// Reads up to `count` UTF-16 code units. Unless the first flag is set, only their low bytes are stored.
+    /// Reads up to `count` UTF-16 code units. Unless the lowest bit of `flags` is set, only their low bytes are stored.
     fn read_utf16(&mut self, count: usize, mut flags: u8) -> Vec<u16> {
         let mut units = Vec::new();
         loop {

@@ -1,4 +1,6 @@
 //! Reads xlsb: a zip archive whose files, called parts, are sequences of binary records (MS-XLSB).
+//!
+//! An error is a `Message`, a text for the user in each language.
 
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use crate::spreadsheet::sheet::Sheet;
 // The kinds of records.
 const ROW: usize = 0x00;
 const BLANK: usize = 0x01;
+/// An RK number: Excel's compact form of an integer or a float, in four bytes.
 const PACKED_NUMBER: usize = 0x02;
 const ERROR: usize = 0x03;
 const BOOLEAN: usize = 0x04;
@@ -194,7 +197,7 @@ fn for_each_record(
     let mut part = archive.open_part(part)?;
     let mut record = Vec::new();
     while !part.fill_buf().map_err(to_message)?.is_empty() {
-        // The size limit of a buffered item applies to each record separately.
+        // The archive limits the bytes that are read for one item in memory. Restart that count for each record.
         part.get_mut().start_buffered_item();
         // The kind takes at most 2 bytes, and the length at most 4.
         let kind = read_varint(&mut part, 2).map_err(to_message)?;

@@ -70,6 +70,7 @@ fn read_styles(archive: &mut Archive<'_>, part_index: usize, styles: &mut Styles
                     styles.add_number_format(id, &code, budget)?;
                 }
             }
+            // `u32::MAX` stands for no number format. The style is still added, because cells refer to styles by index.
             XmlEvent::Start("xf", style) if is_in_styles => styles.add_style(id(style).unwrap_or(u32::MAX), budget)?,
             _ => {}
         }
@@ -157,6 +158,7 @@ impl SheetReader {
                 if let Some((first, last)) = attribute(area, "ref").unwrap_or_default().split_once(':') {
                     let (first_row, first_column) = parse_cell_name(first)?;
                     let (last_row, last_column) = parse_cell_name(last)?;
+                    // The arguments are the area's top left cell and its last row.
                     sheet.record_merged_area(
                         (first_row.min(last_row), first_column.min(last_column)),
                         first_row.max(last_row),
