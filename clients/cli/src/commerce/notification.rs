@@ -74,6 +74,7 @@ fn table(notifications: &[Notification]) -> Table {
         table.add_row([
             notification.id.clone(),
             kind_name(notification).to_owned(),
+            // `to` is the masked name of the addressee, not an address.
             notification.to.clone(),
             state_name(notification).to_owned(),
             timestamp::format(notification.created),

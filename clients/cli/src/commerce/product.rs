@@ -105,6 +105,7 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
     let confirm = options.confirm;
     let get_request = GetProductRequest { id: options.id.clone(), ..Default::default() };
     let mut request = put_request(options);
+    // The read is rejected if, for example, the product does not exist yet.
     let stored = omissions::none_if_read_rejected(context.client.get_product(get_request).await)?;
     let version = stored.as_ref().map_or(0, |stored| stored.version);
     let omitted = match stored.zip(request.product.as_ref()) {
@@ -121,6 +122,7 @@ async fn put(context: &mut Context, options: PutOptions) -> Result<(), Failure> 
     // A confirmation holds only for the version that was shown.
     request.expected_version = dropped_settings.version_to_require(request.expected_version, version);
     let product = context.client.put_product(request).await?;
+    // This warns only if the user has not confirmed at the prompt.
     dropped_settings.warn(context.out.format);
     let id = escape_controls(&product.id);
     let version = product.version;

@@ -65,9 +65,11 @@ impl ShopAndTerminalId {
     }
 }
 
+/// Runs the subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: ShopSubcommand) -> Result<u8, Failure> {
     match subcommand {
         ShopSubcommand::Put { id, name, expected } => {
+            // The server ignores `version` in a request.
             let shop = Some(Shop { id, name, version: 0 });
             let request = PutShopRequest { shop, expected_version: expected, ..Default::default() };
             let shop = context.client.put_shop(request).await?;

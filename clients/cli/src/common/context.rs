@@ -77,6 +77,7 @@ impl Context {
     /// Returns a client for long operations, such as advancing a virtual clock or adding a node. A single attempt may
     /// use the whole timeout, and the default timeout is replaced by [`LONG_OPERATION_TIMEOUT`].
     pub fn client_with_long_timeout(&self) -> Client {
+        // `total` is the timeout of a call with all its retries, and `attempt` that of one attempt.
         self.client.with_policy(Policy { total: self.long_timeout, attempt: self.long_timeout, ..self.client.policy() })
     }
 }

@@ -1,7 +1,7 @@
 //! Code that all commands share: the connection, failures, output, and the parsing of arguments. It imports no command.
 //!
 //! - `format` has the values of `--output`, and `global` the options that every command takes.
-//! - `omissions` finds the settings that a `put` would remove or reset.
+//! - `omissions` finds the settings that a create-or-replace command (`put`) would remove or reset.
 //! - `operation_id` is the idempotency key of an operator's refund, debit or payout.
 //! - `option_names` translates the API's field names in an error into the command's options.
 //! - `text_fit` fits text into a narrow terminal.

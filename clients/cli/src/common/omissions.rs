@@ -15,7 +15,7 @@ use crate::common::failure::Failure;
 use crate::common::output::{Format, warn};
 use crate::common::table::{escape_controls, truncate_to_width};
 
-/// The facts about a record that its message does not declare. Fields have their JSON names.
+/// The facts about a record that its Protobuf definition does not state. Fields are given by their JSON names.
 pub struct OmissionRules {
     /// The fields that only responses have.
     pub response_only_fields: &'static [&'static str],

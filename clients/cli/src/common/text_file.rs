@@ -13,7 +13,7 @@ pub fn read(path: &Path) -> Result<String, String> {
     text.map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Reads a CSV file or a workbook; `-` is standard input.
+/// Reads a CSV file or a workbook; `-` is standard input. `F` is the enum of the columns that the command knows.
 pub fn read_table<F: Field>(path: &Path, choices: &ReadOptions<F>) -> Result<Table<F>, String> {
     Ok(Table::from_bytes(&read_bytes(path, FILE_MIB_MAX)?, choices)?)
 }

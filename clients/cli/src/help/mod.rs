@@ -1,6 +1,7 @@
 //! The parts of the help that clap cannot derive: the groups of commands, and the examples.
 //!
-//! A new command needs a line in `examples.txt`, and a new top-level command also needs an entry in [`GROUPS`].
+//! A new command needs a line in `examples.txt`, and a new top-level command also needs an entry in
+//! [`COMMAND_NAMES_BY_HEADING`].
 
 #[cfg(test)]
 mod reference;

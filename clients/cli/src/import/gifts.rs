@@ -83,7 +83,8 @@ impl RowKind for GiftImport {
             Field::Amount,
             Message::for_all_audiences("whole won, such as 4500 or 4,500"),
         );
-        // Leave the zone out, so that the send time follows a later change of the recipient's zone.
+        // `due.local` is `None` for a time with a UTC offset. For a local time, leave the zone out, so that the send
+        // time follows a later change of the recipient's zone.
         let local = |local| send_time::When::Local(LocalTime { time_zone: String::new(), ..local });
         let when = due.map(|due| due.local.clone().map_or_else(|| send_time::When::At(due.to_proto()), local));
         ReserveRequest {

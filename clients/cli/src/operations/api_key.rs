@@ -204,7 +204,7 @@ fn validate_denied_rights(out: &Output, role: Role, deny: &[SupportRight]) -> Re
     Ok(denied.into_iter().map(|right| right.name().to_owned()).collect())
 }
 
-/// Rejects a scope that would make the nodes reject the whole keys file.
+/// Rejects a key's `--namespaces` and `--topics` if they would make the nodes reject the whole keys file.
 fn check_scope(role: Role, namespaces: &[String], topics: &[String]) -> Result<(), Failure> {
     let hint = "bosingak api-key new payer --role executor --namespaces shop --topics 'payment.*'";
     if !topics.is_empty() && !matches!(role, Role::Executor | Role::Marketer) {

@@ -1,7 +1,7 @@
 //! `bosingak cluster backup`: stores the files of a backup, reads them back, and writes `BACKUP.json` last.
 //!
-//! The manifest starts as the locked file `partitions/UNFINISHED`, the draft, and gets its name when all other files
-//! are synced. So a directory with a manifest is complete, and one with a draft can be reused.
+//! The manifest starts as the locked file `partitions/UNFINISHED`, the draft, and is renamed to `BACKUP.json` when all
+//! other files are synced. So a directory with a manifest is complete, and one with a draft can be reused.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, BufRead, BufReader, Write};
@@ -21,6 +21,7 @@ use crate::common::{Context, timestamp};
 const PARTITIONS_DIR: &str = "partitions";
 const MANIFEST_FILE: &str = "BACKUP.json";
 
+/// Writes a backup into `dir`, and returns the exit code.
 pub async fn run(context: &mut Context, dir: &Path) -> Result<u8, Failure> {
     let locked_draft = claim_directory(dir)
         .map_err(|error| Failure::usage("DIR", format!("{}: {error}", dir.display()), "a new or empty directory"))?;

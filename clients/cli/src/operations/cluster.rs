@@ -118,6 +118,7 @@ pub enum ClusterSubcommand {
     },
 }
 
+/// Runs a subcommand, and returns the exit code.
 pub async fn run(context: &mut Context, subcommand: ClusterSubcommand) -> Result<u8, Failure> {
     let client = context.client.clone();
     match subcommand {
@@ -429,6 +430,7 @@ fn leader_cell(partition: &PartitionStatus) -> String {
 async fn list_late(context: &mut Context, node: u64, limit: u32) -> Result<u8, Failure> {
     let response = context.client.list_late(ListLateRequest { node, limit }).await?;
     if context.out.is_json() {
+        // `None`: the list has no next page.
         context.out.write_json_list("triggers", json::to_values(&response.triggers)?, None)?;
     } else {
         let mut table =

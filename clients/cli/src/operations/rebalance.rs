@@ -128,6 +128,7 @@ async fn print_plan(context: &mut Context, replicas: u32) -> Result<(), Failure>
     let moves = plural(plan.moves.len(), "move");
     let replicas = plural(plan.replicas as usize, "replica");
     context.out.write_line(&format!("{moves}, for {replicas} of each partition"))?;
+    // `--force` overrides an `objection`, such as a forecast peak, but not an `obstacle`, such as an unhealthy target.
     if !plan.objection.is_empty() {
         context
             .out

@@ -106,6 +106,7 @@ pub fn verdict_findings(verdict: Result<GetVerdictResponse, String>) -> Vec<Find
     // A doubt is something that may go wrong. Unjudged work is blocked, so its start cannot be predicted.
     let doubts = verdict.doubts.iter().map(|finding| info_finding(format!("doubt: {}", finding.text)));
     let unjudged = verdict.unjudged.iter().map(|finding| info_finding(format!("not judged: {}", finding.text)));
+    // A peak is a large amount of a topic's work that is due at about the same time.
     let peaks = verdict.peaks.iter().map(|peak| {
         let finish = match (peak.finish, peak.not_before) {
             (Some(at), _) => format!("should finish by {}", format_time(at, true)),
@@ -190,6 +191,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         problems.iter().any(|problem| (&problem.namespace, &problem.topic, problem.kind()) == (namespace, topic, kind))
     };
     let error = truncate_to_width(&backlog.last_error, 120);
+    // `past_target` is the time by which the oldest waiting trigger has missed the topic's lateness target.
     match (&backlog.pause, duration::from_proto(backlog.past_target)) {
         // A pause without a namespace is that of this topic alone.
         (Some(pause), _) if pause.namespace.is_empty() => {
@@ -205,6 +207,7 @@ fn topic_findings(backlog: &TopicBacklog, problems: &[v1::Finding]) -> Vec<Findi
         ),
         _ => {}
     }
+    // Only the topic `gift.send` has this count. It comes from a sample of the gifts that are due soon.
     if *refused > 0 {
         add(
             format!("providers refuse at least {refused} gifts: {error}"),

@@ -131,6 +131,7 @@ pub async fn run(context: &mut Context, subcommand: BulkSubcommand) -> Result<u8
                 .client
                 .preview_bulk(PreviewBulkRequest { change: Some(change.clone()), ..Default::default() })
                 .await?;
+            // `earlier_shifts` are past shifts, in either direction, that may have moved the same triggers.
             let shifts = &preview.earlier_shifts;
             let preview_count: u64 = preview.topics.values().sum();
             let unfinished_shift =
@@ -185,9 +186,10 @@ fn describe_result(
     result: &proto::v1::ApplyBulkResponse,
     preview_count: Option<u64>,
 ) -> String {
-    // Servers before 0.3.0 report no total.
+    // `changed_total` includes the work of calls whose response was lost. Servers before 0.3.0 do not report it.
     let total = result.changed_total.unwrap_or(result.changed);
     let mut parts = vec![format!("{total} {past_verb}")];
+    // `outstanding` counts the triggers that executors hold, and `fired` those that have fired since the preview.
     match action {
         BulkAction::Skip => parts.push(format!("{} are with executors", result.outstanding)),
         BulkAction::Abort | BulkAction::Requeue | BulkAction::Drop => {}

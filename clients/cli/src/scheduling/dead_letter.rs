@@ -122,6 +122,7 @@ async fn list(
         order: order.into(),
         ..Default::default()
     });
+    // "triggers" is the name of the list in JSON output.
     paging::print_stream(&mut context.out, "triggers", dead_letters, limit, dead_letters_table).await?;
     Ok(0)
 }

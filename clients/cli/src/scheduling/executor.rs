@@ -132,6 +132,7 @@ async fn run_executor(
         })?;
     }
     drop(deliveries);
+    // The reloader runs the executor, and replaces its handlers on SIGHUP.
     let reloader = Reloader::new(options, &mut builder)?;
     let executor = builder
         .build()
@@ -198,7 +199,8 @@ fn handler_option_error(error: ::executor::Error) -> Failure {
     }
 }
 
-/// Prints the counts of a run, and returns its exit code.
+/// Prints the counts of an executor that has stopped, and returns the exit code. `accepted` counts the reports that the
+/// server accepted, and `aborted` the handlers that were dropped because their lease ended.
 fn print_summary(context: &mut Context, summary: Summary, prints_deliveries: bool) -> Result<u8, Failure> {
     let Summary { started, accepted, already_decided, superseded, refused, aborted, streams, partitions, left } =
         summary;

@@ -1,4 +1,5 @@
-//! Commands about scheduled work. Each module is one command, except `pause`, `backlog` and `retry`, which are shared.
+//! Commands about scheduled work. Each module is one command, except three that commands share: `pause` (pausing a
+//! topic or namespace), `backlog` (advice on work that needs an operator) and `retry` (the options of a retry policy).
 
 pub mod backlog;
 pub mod bulk;

@@ -290,6 +290,7 @@ fn partial_counts_note(topic: &Topic) -> String {
 }
 
 fn state(topic: &Topic) -> String {
+    // `paused` covers only the topic's own pause. `pause` may also be that of its namespace, or of all namespaces.
     if topic.paused || topic.pause.is_some() { "PAUSED" } else { "RUNNING" }.to_owned()
 }
 

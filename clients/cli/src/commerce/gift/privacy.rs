@@ -1,4 +1,7 @@
 //! `bosingak gift erase` and `bosingak gift retention`: remove personal data from gifts.
+//!
+//! Despite their names, `--sender` and `--recipient` do not select a role. They identify a person by id or by address,
+//! and each matches both senders and recipients. The same holds for the fields of the request.
 
 use clap::Args;
 use proto::gift::v1::{EraseGiftDataRequest, EraseGiftDataResponse, GetGiftRetentionRequest, SetGiftRetentionRequest};

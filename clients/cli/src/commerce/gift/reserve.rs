@@ -51,6 +51,7 @@ pub struct ReserveOptions {
     provider: String,
 }
 
+/// Reserves the gift, and returns the exit code.
 pub async fn run(context: &mut Context, options: ReserveOptions) -> Result<u8, Failure> {
     let send_time = people::parse_send_time(&options.at)?;
     let amount_won = match options.amount {

@@ -1,5 +1,4 @@
-//! `bosingak gift find`, `resend` and `refund`: the commands of customer support. A gift's link is the recipient's
-//! secret URL. Each command returns its exit code.
+//! `bosingak gift find`, `resend` and `refund`: the commands of customer support. Each returns its exit code.
 
 use clap::Args;
 use proto::gift::v1::{FindGiftsRequest, RefundGiftRequest, ResendGiftRequest};
@@ -51,6 +50,7 @@ pub struct RefundOptions {
 pub async fn find(context: &mut Context, FindOptions { phone, limit }: FindOptions) -> Result<u8, Failure> {
     let request = FindGiftsRequest { phone, page_size: paging::page_size_for_limit(limit), ..Default::default() };
     let gifts = context.client.find_all_gifts(request);
+    // "gifts" is the key of the list in JSON output.
     paging::print_stream(&mut context.out, "gifts", gifts, limit, show::table).await.map(|()| 0)
 }
 
@@ -60,12 +60,11 @@ pub async fn resend(context: &mut Context, options: ResendOptions) -> Result<u8,
     let [phone, reason, request_id] = [phone, reason, request_id].map(Option::unwrap_or_default);
     let request = ResendGiftRequest { gift_id: id.clone(), request_id, phone, reason, ..Default::default() };
     let response = context.client.resend_gift(request).await?;
-    // An older server does not know the field `phone`.
+    // An older server ignores the field `phone`, and so does not confirm it with `corrected`.
     if corrects_phone && !response.corrected {
         let failure = Failure::error("the server ignored --phone, and resent the link to the old number");
         return Err(failure.with_hint_if_missing(UPGRADE_HINT));
     }
-    // `replayed` means that an earlier call had the same request id, so this one changed nothing.
     let outcome = match (corrects_phone, response.replayed) {
         (true, true) => "was already directed to this number by this request",
         (true, false) => "will be sent to the new number",

@@ -244,6 +244,7 @@ async fn ledger_payment(client: &Client, id: &str) -> Result<Option<Payment>, Fa
 fn compare(at_provider: ListedPayment, in_ledger: &Payment, if_missing: Difference) -> Option<(Amounts, Difference)> {
     let at_provider = match at_provider {
         ListedPayment::FullHistory(amounts) => amounts,
+        // The provider's list starts after the capture, so it has only refunds.
         ListedPayment::RefundsOnly { won, is_full: true } => {
             let captured = won.max(in_ledger.captured_won);
             Amounts { captured, refunded: captured }

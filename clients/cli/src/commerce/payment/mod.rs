@@ -184,6 +184,7 @@ async fn reconcile(context: &mut Context, as_of: Option<String>, shows_days: boo
     } else {
         context.out.write_line(&format!("as of {}, in won", timestamp::format(report.as_of)))?;
         context.out.write_table(&balance_table(&report))?;
+        // `difference_won` is the captured amount minus the sum of all other accounts.
         if report.difference_won != 0 {
             let alarm = format!(
                 "it does not add up: {} too much was captured",

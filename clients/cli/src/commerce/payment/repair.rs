@@ -164,7 +164,8 @@ impl MissingRefund<'_> {
         matches!(self.payment.refund(), RefundState::Requested | RefundState::Failed)
     }
 
-    /// Returns the advice for a payment whose refunds the ledger already owes.
+    /// Returns the advice for a payment whose refunds the ledger already owes. Returns `None` unless the refund has
+    /// failed, because executors complete it.
     fn open_refund_advice(&self, owed_won: u64) -> Option<String> {
         let id = [self.payment.id.as_str()];
         (self.payment.refund() == RefundState::Failed).then(|| match self.provider_refunded_won >= owed_won {

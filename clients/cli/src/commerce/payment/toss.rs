@@ -1,4 +1,5 @@
-//! Fetches the list of transactions from Toss Payments.
+//! Fetches the list of transactions from Toss Payments, and adds them up to a [`Statement`]: the amounts that the
+//! provider has captured and refunded for each order.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Sums the transactions that the provider Toss Payments lists into a [`Statement`], with one payment per order. Each
-//! capture and each refund is one transaction.
+//! Sums the transactions that the provider Toss Payments lists into a [`Statement`]: the provider's list of payments,
+//! one per order. Each capture and each refund is one transaction.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -16,7 +16,7 @@ pub struct TransactionRow {
     pub transaction_key: String,
     pub order_id: String,
     pub status: String,
-    /// `None` in another currency.
+    /// The amount without its sign, or `None` if it is in another currency.
     pub won: Option<u64>,
 }
 

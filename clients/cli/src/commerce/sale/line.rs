@@ -85,7 +85,8 @@ fn describe(entry: &Place) -> String {
     format!("{} {status}; {} {units} free, {} held", escape_controls(&entry.user_id), entry.free, entry.held)
 }
 
-/// Formats the number of users in a line, by state.
+/// Formats the number of users in a line, by state: `offered` users may enter, and `active` ones have entered and can
+/// order.
 pub(super) fn format_user_counts(line: &Line) -> String {
     format!("{} waiting, {} may enter, {} of {} inside", line.waiting, line.offered, line.active, line.active_max)
 }

@@ -11,6 +11,7 @@ use super::settings::{ItemOptions, SaleOptions};
 use crate::common::failure::Failure;
 use crate::common::omissions::{self, Omission, OmissionRules};
 
+/// Fields have their JSON names here, and defaults are JSON values.
 const OMISSION_RULES: OmissionRules = OmissionRules {
     response_only_fields: &[
         "state",

@@ -1,7 +1,7 @@
 //! Asks for confirmation before sold tickets get a later start or expiry.
 //!
-//! A later date extends the buyers' refunds or validity. Once it has been in force for an hour, the buyers keep the
-//! extension even if the date is changed back.
+//! A later date extends the period in which buyers can get a refund, or use their tickets. Once it has been in force
+//! for an hour, the buyers keep the extension even if the date is changed back.
 
 use prost_types::Timestamp;
 use proto::sale::v1::{Item, Sale};
@@ -23,6 +23,7 @@ pub(super) fn ask_to_confirm_postponement(
     if postponements.is_empty() || !confirm.can_prompt_user(format) {
         return Ok(());
     }
+    // The argument names the action that the prompt asks about.
     confirm.require_confirmation(&format!(
         "after an hour, extending the refunds or the validity of sold tickets ({})",
         postponements.join("; ")

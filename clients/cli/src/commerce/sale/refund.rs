@@ -158,6 +158,7 @@ pub(super) async fn refund_chosen_amount(context: &Context, options: RefundOptio
         ..Default::default()
     };
     let after = context.client.send(request).await?.order.unwrap_or_default();
+    // Nothing more was refunded, so the server took this for a duplicate of an earlier request.
     if after.refund_won == before.refund_won {
         warn_of_reused_id(context.out.format, &id.request_id, "refunded");
     }

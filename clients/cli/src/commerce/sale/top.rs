@@ -122,7 +122,7 @@ async fn find_leader(client: &Client, namespace: &str, sale: &str) -> Option<Sal
     let status = client.cluster_status().await.ok()?;
     let partition = client::route::partition(namespace, sale, u32::try_from(status.partitions.len()).ok()?)?;
     let leader = status.partitions.iter().find(|entry| entry.partition == partition)?.leader;
-    // Only the leader knows the executors of a partition.
+    // Only the leader knows the executors of a partition. `status.node` is the node that responded.
     let status = match status.nodes.iter().find(|node| node.node == leader)? {
         node if node.node == status.node => status,
         node => client.cluster_status_of(&node.endpoint).await.ok()?,
@@ -239,6 +239,7 @@ fn field_lines(fields: impl Iterator<Item = (&'static str, String)>, columns: us
 /// Returns the table of items. Their ids are truncated if the numbers need the space.
 fn item_lines(before: &Sale, items: &[Item], seconds: f64, columns: usize) -> Vec<String> {
     let table = |id_columns: usize| -> Vec<String> {
+        // USED counts the vouchers that were used, in full or in part.
         let mut table = Table::new(&["ITEM", "FREE", "HELD", "SOLD", "USED", "SPENT", "RUNS OUT"]);
         for item in items {
             let [free, held, sold, used] = [item.free, item.held, item.sold, item.used].map(|count| count.to_string());

@@ -69,6 +69,7 @@ enum OptionalSetting {
 
 pub(super) async fn run(context: &Context, mut options: UpdateOptions) -> Result<Sale, Failure> {
     if !options.changes_items() && options.sale_options == SaleOptions::default() && options.remove.is_empty() {
+        // The arguments are the invalid part of the command line, the problem, and a hint on what to type.
         return Err(Failure::usage("sale update", "no setting to change is named", "--stock 200, or --remove line"));
     }
     options.item_options.load_seats_file(context.out.format)?;
@@ -167,6 +168,8 @@ impl OptionalSetting {
         match self {
             OptionalSetting::Title => sale.title.clear(),
             OptionalSetting::Line => sale.line = None,
+            // `rejoin_max` is how often a user whose time to order expires is queued again. `restrict_reads` shows
+            // dates and seats only to admitted users.
             OptionalSetting::LineRejoin => sale.line.iter_mut().for_each(|line| line.rejoin_max = 0),
             OptionalSetting::LineRestrictReads => sale.line.iter_mut().for_each(|line| line.restrict_reads = false),
             OptionalSetting::CloseWhenSoldOut => sale.close_when_sold_out = false,
@@ -202,8 +205,8 @@ impl OptionalSetting {
                 item.starts_at = None;
                 item.starts_at_local = None;
             }
-            // Without refund steps, a cancellation refunds the full price. `free_days` is the period of free
-            // cancellation after an order.
+            // Refund steps set the refund by the time of a cancellation. Without them, the full price is refunded.
+            // `free_days` is the period of free cancellation after an order.
             OptionalSetting::Refund => item.refund_steps.clear(),
             OptionalSetting::FreeDays => item.cancel_terms.iter_mut().for_each(|terms| terms.free_days = None),
             OptionalSetting::Fee => item.cancel_terms.iter_mut().for_each(|terms| terms.fee_won = 0),

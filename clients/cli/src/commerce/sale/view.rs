@@ -69,7 +69,8 @@ pub(super) fn unavailable_reason(availability: Availability) -> Option<&'static 
 fn describe_options(sale: &Sale) -> String {
     let line = sale.line.clone().unwrap_or_default();
     // The line is the waiting room. `rejoin_max` limits how often a user whose time is up goes to its end again. With
-    // `restrict_reads`, only admitted users can read dates and seats.
+    // `restrict_reads`, only admitted users can read dates and seats. `rejection_topic` gets triggers that report
+    // orders which were rejected, for example as sold out.
     let parts = [
         (line.rejoin_max > 0).then(|| format!("line rejoin {}", line.rejoin_max)),
         line.restrict_reads.then(|| "line restricts reads".to_owned()),
@@ -118,6 +119,7 @@ fn item_table(items: &[Item]) -> Table {
             item.held.to_string(),
             item.sold.to_string(),
             item.stock.to_string(),
+            // The vouchers that were redeemed, in full or in part.
             item.used.to_string(),
             format_gift_card_spending(item),
             results.requests.to_string(),

@@ -139,6 +139,7 @@ pub async fn run(context: &mut Context, subcommand: VoucherSubcommand) -> Result
         }
         VoucherSubcommand::Use(options) => use_voucher(context, code, options).await,
         VoucherSubcommand::Return { id, number } => {
+            // An empty id together with the number 0 means the newest use.
             let use_id = id.unwrap_or_default();
             let use_number = number.unwrap_or_default();
             let request = ReturnVoucherRequest { code, use_id, use_number, ..Default::default() };
@@ -186,8 +187,10 @@ async fn list_uses(context: &mut Context, code: String, limit: usize) -> Result<
     });
     let (uses, has_more) = listing.await?;
     if context.out.is_json() {
+        // `None`: the output has no page token.
         return context.out.write_json_list("uses", json::to_values(&uses)?, None);
     }
+    // KEY is the id of the API key that made the use.
     let mut table = Table::new(&["NUMBER", "AT", "SHOP", "KEY", "AMOUNT", "RETURNED"]);
     for voucher_use in uses {
         let amount =
@@ -261,6 +264,7 @@ async fn reissue(context: &mut Context, options: ReissueOptions) -> Result<(), F
     let request = ReissueVoucherRequest {
         sale_id: sale,
         order_id: order,
+        // 0 means the order's only voucher.
         voucher: voucher.unwrap_or_default(),
         user_id: to.unwrap_or_default(),
         reason,

@@ -30,6 +30,7 @@ pub fn rewrite_configs_to_join(context: &Context) {
 }
 
 fn update_folder(dir: &Path, report: impl Fn(&Path)) -> Result<(), Failure> {
+    // `joins` is false for an initial member, and true for a node that was added later.
     let has_grown =
         |plan: &SetupPlan| plan.nodes.iter().any(|node| node.joins) && plan.nodes.iter().any(|node| !node.joins);
     let Some(mut plan) = SetupPlan::read(dir)?.filter(has_grown) else { return Ok(()) };

@@ -3,7 +3,8 @@
 //! The folder gets a CA, a subfolder for each node, and the operator's access file, which holds a client's addresses
 //! and credentials. A node's subfolder has its certificate, its configuration, the API keys, and the gift key.
 //!
-//! `initial_members` later rewrites the configurations of the first nodes, so that they join instead of bootstrapping.
+//! The module `initial_members` later rewrites the configurations of the first nodes, so that they join instead of
+//! bootstrapping.
 
 pub mod initial_members;
 mod node;
@@ -60,10 +61,12 @@ pub fn run(out: &mut Output, options: SetupOptions) -> Result<(), Failure> {
     let mut folder = SecretsFolder::open(&options.folder, SystemTime::now())?;
     check_secrets_exist(&plan, &folder, &node_ids)?;
     for node in &plan.nodes {
-        // An interrupted run may have issued a new node's certificate for other hosts.
+        // An interrupted run may have issued a new node's certificate for other hosts. So replace it for the nodes that
+        // this run adds.
         folder.write_node_certificate(node.id, &node.hosts, options.renew || plan.added.contains(&node.id))?;
     }
     folder.ensure_nodes_have_gift_key(&node_ids)?;
+    // The first run also creates the operator's key, and its access file with these addresses.
     folder.ensure_nodes_have_api_keys(&node_ids, &addresses)?;
     folder.write_if_changed(options.folder.join(plan::PLAN_FILE), &plan.to_toml()?)?;
 

@@ -144,7 +144,8 @@ impl SetupPlan {
         Ok(())
     }
 
-    /// Sets the zone of a node that this run adds. The configuration of an earlier node is not written again.
+    /// Sets the zone, such as a rack, of a node that this run adds. The configuration of an earlier node is not written
+    /// again.
     fn set_zone(&mut self, id: u64, zone: &str) -> Result<(), Failure> {
         let Some(node) = self.nodes.iter_mut().find(|node| node.id == id) else {
             return Err(Failure::usage("--zone", format!("expected a node of --node, got {id}"), EXAMPLE_COMMAND));

@@ -83,7 +83,7 @@ pub fn lateness(counts: [u64; 4]) -> LatenessCounts {
     LatenessCounts { bounds_ms: vec![1, 5, 100], counts: counts.into() }
 }
 
-/// Returns a poll in which all three nodes respond.
+/// Returns the responses to one refresh of `bosingak top`, in which all three nodes respond.
 pub fn first_poll() -> PollRound {
     PollRound {
         since_start: Duration::from_secs(10),

@@ -40,6 +40,7 @@ pub async fn run(context: Context, options: TopOptions) -> Result<u8, Failure> {
     let interval = options.interval;
     if !(INTERVAL_MIN..=INTERVAL_MAX).contains(&interval) {
         let message = format!("expected 100ms to 1h, got {}", duration::format(interval));
+        // The last argument is a hint for the user.
         return Err(Failure::usage("--interval", message, "--interval 2s"));
     }
     let poller = Poller::new(&context.client, &context.addresses, interval);

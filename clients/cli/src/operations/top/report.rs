@@ -1,6 +1,7 @@
 //! Prints a snapshot of the cluster as JSON or plain text.
 //!
-//! *Pending* triggers are not due yet, or are held back. *Overdue* triggers have fired and not ended.
+//! *Pending* triggers are not due yet, or are held back. *Overdue* triggers have fired and not ended. A partition's
+//! counts are *current* if they come from a running replica that has a leader.
 
 use std::time::Duration;
 

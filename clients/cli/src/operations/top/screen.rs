@@ -45,7 +45,7 @@ pub async fn run(mut poller: Poller, interval: Duration) -> Result<u8, Failure> 
     let mut terminal_events = EventStream::new();
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    // Polling has its own task, so that keys work while the nodes are polled.
+    // Polling has its own task, so that keys work while the nodes are polled. A `PollRound` has their responses.
     let (refresh_sender, mut refresh_requests) = tokio::sync::mpsc::channel::<()>(1);
     let (round_sender, mut rounds) = tokio::sync::mpsc::channel::<PollRound>(1);
     let polling_task = tokio::spawn(async move {

@@ -16,7 +16,7 @@ const NAME_CODE_POINTS_MAX: usize = 200;
 /// The names of a day are joined and cut to [`NAME_CHARS_MAX`]. A name and its separator take at least 3 characters, so
 /// this many names always exceed that limit, and no more are kept.
 const NAMES_PER_DAY_MAX: usize = NAME_CHARS_MAX / 3 + 2;
-/// The maximum number of days that the periods and rules of one file may cover, counting overlaps.
+/// The maximum number of days that the periods and recurrence rules of one file may cover, counting overlaps.
 const EXAMINED_DAYS_MAX: usize = 2_000_000;
 /// The maximum number of names in one warning.
 const NAMES_PER_WARNING_MAX: usize = 30;
@@ -106,6 +106,7 @@ impl DayCollector {
                 name = format!("{}…", input::text::truncate(&name, NAME_CHARS_MAX - 1));
                 self.add_to_warning("names are cut to 50 characters", &name, date);
             }
+            // Only the server sets `built_in`, for the public holidays that it knows.
             days.push(CalendarDay { date: date.to_string(), name, built_in: false });
         }
         for (text, WarningList { named, others }) in self.warning_lists {

@@ -83,6 +83,7 @@ pub async fn run(context: &mut Context, subcommand: CalendarSubcommand) -> Resul
                 confirm,
                 out.format,
                 &omitted_days(&stored, &days),
+                // The hint: this command would keep the stored days.
                 "`bosingak calendar add`",
             )?;
             // A confirmation holds only for the version that was read, so the put must then expect that version.
@@ -157,6 +158,7 @@ fn print_detail(out: &mut Output, calendar: &Calendar) -> Result<(), Failure> {
         ("ID", calendar.id.clone()),
         ("VERSION", calendar.version.to_string()),
         ("DAYS", describe_size(calendar)),
+        // The built-in holidays that were removed from the calendar.
         ("REMOVED", calendar.removed.join(" ")),
     ];
     // Labels are padded to 8 columns.

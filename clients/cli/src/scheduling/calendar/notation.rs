@@ -102,7 +102,7 @@ impl DateNotation {
     }
 }
 
-/// Returns whether a text has two ends.
+/// Returns whether a text is written as a period, with a first and a last day. The days are not validated.
 pub fn is_period(text: &str) -> bool {
     split_period(text).is_some()
 }

@@ -112,6 +112,7 @@ pub async fn run(context: &mut Context, subcommand: SeriesSubcommand) -> Result<
                 confirm,
                 context.out.format,
                 &omitted,
+                // The suggestion for keeping these settings.
                 "the same with the options of these settings",
             )?;
             // A confirmation is valid only for the version that was shown.

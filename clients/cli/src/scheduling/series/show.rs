@@ -127,6 +127,7 @@ pub fn print_details(out: &mut Output, series: &Series) -> Result<(), Failure> {
     ];
     // 13 is the width of the column of labels.
     out.write_fields(13, &rows.map(|(label, text)| (label, escape_controls(&text))))?;
+    // The latest occurrences that did not run.
     out.append_table_unless_empty(&occurrence_table(&status.not_run))?;
     print_warnings(out, &status.warnings)
 }

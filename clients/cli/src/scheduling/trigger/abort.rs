@@ -1,4 +1,4 @@
-//! `bosingak trigger abort`: stops triggers that have fired.
+//! `bosingak trigger abort`: stops triggers that have fired, and cancels those that have not.
 
 use futures::StreamExt;
 use proto::v1::{AbortRequest, Execution, Outcome, Receipt};

@@ -39,6 +39,7 @@ impl TriggerIds {
 pub fn require_one_id_if_generation_given(ids: &[String], expected: u64) -> Result<(), Failure> {
     match (expected, ids.len()) {
         (0, _) | (_, 1) => Ok(()),
+        // "one id" is the hint that is shown with the error.
         _ => Err(Failure::usage("--expected", "applies only to a single trigger", "one id")),
     }
 }
@@ -47,6 +48,7 @@ fn is_request_id_too_old<T>(response: &Result<T, Error>) -> bool {
     matches!(response, Err(error) if error.reason() == Some(&Reason::RequestTooOld))
 }
 
+/// Cancels the triggers, and returns the exit code.
 pub async fn cancel(context: &mut Context, options: TriggerIds) -> Result<u8, Failure> {
     let ids = options.read_from_args_or_stdin()?;
     let mut results = BatchResults::new();

@@ -58,6 +58,7 @@ pub async fn run(context: &mut Context, options: DebounceOptions) -> Result<u8, 
         // `replayed` marks a retry with a known request id. `calls` counts the calls merged into the trigger.
         let replay_note = if response.replayed { " (called before)" } else { "" };
         context.out.write_line(&format!("{id} is due {due}, call {}{replay_note}", response.calls))?;
+        // `waits_for` is the id of the previous trigger of this debounce id, if that has not ended.
         if !response.waits_for.is_empty() {
             context.out.write_line(&format!(
                 "it waits until the previous round has ended: {}",

@@ -19,6 +19,7 @@ use crate::scheduling::pause;
 /// The number of blocked triggers that are followed.
 const BLOCKER_CHAIN_MAX: usize = 20;
 
+/// Prints the findings for a trigger, and returns the exit code.
 pub async fn run(context: &mut Context, id: String) -> Result<u8, Failure> {
     let client = &context.client;
     let mut next = Some(client.get(GetRequest { id, ..Default::default() }).await?);

@@ -42,6 +42,7 @@ pub struct Links {
 impl Links {
     /// Returns the request with these links.
     pub fn add_to_request(self, request: ScheduleRequest) -> ScheduleRequest {
+        // The API treats 0 as the default limit, 1.
         let limit = self.limit.unwrap_or_default();
         let strict = self.strict;
         ScheduleRequest {
@@ -100,7 +101,7 @@ pub fn describe_blockers(trigger: &Trigger) -> Option<String> {
     Some(if parts.is_empty() { "its turn to be unblocked".to_owned() } else { parts.join(" and ") })
 }
 
-/// Describes the children of a parent in one line.
+/// Describes the children of a parent in one line. They are `closed` after `trigger close-children`.
 pub fn describe_children(ChildCounts { closed, total, pending, completed, failed, cancelled }: ChildCounts) -> String {
     let state = if closed { "closed" } else { "open" };
     format!(

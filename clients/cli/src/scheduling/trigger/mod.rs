@@ -1,4 +1,8 @@
 //! `bosingak trigger`: schedules, inspects and controls triggers.
+//!
+//! Most child modules implement the subcommand of their name. `batch` has the commands that take many triggers, `links`
+//! the options and descriptions of dependencies, parents and concurrency keys, and `dead_letter_conditions` the options
+//! that select dead letters.
 
 mod abort;
 mod batch;
@@ -215,6 +219,8 @@ fn detail_rows(trigger: &Trigger) -> Vec<(&'static str, String)> {
             if trigger.delivered { format!("{} (delivered)", format_state(trigger)) } else { format_state(trigger) },
         ),
         ("DUE", timestamp::format_with_relative(trigger.due)),
+        // Set only if `due` is later than the requested time, because that was in the past or links delayed the
+        // trigger.
         ("REQUESTED", timestamp::format(trigger.requested_due)),
         ("LOCAL TIME", escape_controls(&local.unwrap_or_default())),
         ("GENERATION", trigger.generation.to_string()),

@@ -254,6 +254,7 @@ async fn schedule_batch(context: &mut Context, file: &Path, if_exists: IfExists)
         let responses = context.client.batch_schedule(sent.collect()).await;
         // Every item has an id, given or generated. Report it, so that the caller can retry safely.
         let mut responses = responses.unwrap_or_else(|error| vec![Err(error); chunk.len()]).into_iter();
+        // An item that was left out gets the earlier error of its concurrency key.
         for (item, held_back) in chunk.iter().zip(held_back) {
             match held_back.map(Err).or_else(|| responses.next()).expect("every item that was sent has a result") {
                 Ok(response) => {

@@ -65,6 +65,7 @@ fn describe(operation: &Operation, response: &OperationResult) -> String {
     match response {
         OperationResult::Schedule(response) => match &operation.operation {
             Some(OperationKind::Schedule(request)) => describe_scheduled(response, request.if_exists()),
+            // `Same` is the default rule for an id that is taken: only identical content is accepted.
             _ => describe_scheduled(response, IfExists::Same),
         },
         OperationResult::Cancel(_) => format!("{id} is cancelled"),

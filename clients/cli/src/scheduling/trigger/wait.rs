@@ -24,6 +24,7 @@ pub struct WaitOptions {
 pub async fn run(context: &mut Context, WaitOptions { id, longest: wait_max }: WaitOptions) -> Result<u8, Failure> {
     let escaped_id = escape_controls(&id);
     let trigger = match context.client.wait(WaitRequest { id, ..Default::default() }, wait_max).await {
+        // `after` is the time limit that ran out.
         Err(Error::TimedOut { after }) if after == wait_max => {
             let failure = Failure::error(format!("{escaped_id} has not ended within {}", duration::format(wait_max)));
             return Err(failure

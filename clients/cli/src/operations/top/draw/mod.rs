@@ -1,4 +1,5 @@
-//! Draws the view as a terminal frame.
+//! Draws the screen of `bosingak top` from a [`View`]: the latest snapshot of the cluster, and the user's choices such
+//! as the sort order.
 
 use std::time::Duration;
 

@@ -76,9 +76,9 @@ pub struct PartitionSummary {
     pub applied_index: u64,
     /// The number of entries that the slowest follower is behind.
     pub follower_lag_entries: u64,
-    /// Triggers that are not due yet, or are held back.
+    /// Triggers that are not due yet, or are held back from firing.
     pub pending: u64,
-    /// Triggers that have fired and not ended.
+    /// Triggers that have fired and not ended, also called *overdue*.
     pub overdue: u64,
     /// The time since the oldest overdue trigger was due.
     pub oldest_overdue_age: Option<Duration>,

@@ -18,8 +18,8 @@ pub fn repeats(event: &Event<'_>) -> bool {
     ["RRULE", "RDATE"].into_iter().any(|name| event.value(name).is_some_and(|value| !value.is_empty()))
 }
 
-/// Returns the first days of an event's occurrences, by its RRULE, RDATE and EXDATE. No day is added to `collector`: it
-/// only collects warnings, and limits the number of days that a file may have examined.
+/// Returns the first day of each of an event's occurrences, by its RRULE, RDATE and EXDATE. No day is added to
+/// `collector`: it only collects warnings, and limits how many days are examined for one file.
 pub fn occurrence_start_days(
     event: &Event<'_>,
     start: Date,

@@ -1,5 +1,7 @@
-//! Reads days from a spreadsheet: a hand-written list, Outlook's CSV, or the holiday list (특일 정보) of Korea's public
-//! data portal.
+//! Reads a calendar's days off from a spreadsheet: a hand-written list, Outlook's CSV, or the holiday list (특일 정보) of
+//! Korea's public data portal.
+//!
+//! `columns` recognizes the columns, and `unread_columns` checks that the others are safe to ignore.
 
 mod columns;
 #[cfg(test)]
@@ -212,7 +214,7 @@ impl DayReader<'_> {
     }
 
     fn is_day_off(&self, row: &Row<'_>) -> Result<bool, String> {
-        // `true` makes the kind "weekday" count as a working day.
+        // A column may name the kind of each day, such as "holiday". `true` makes "weekday" count as a working day.
         let mut is_off = !columns::is_working_kind(row.text(DayField::Kind)?, true);
         for field in [DayField::IsDayOff, DayField::IsEnabled].into_iter().filter(|field| self.has_column(*field)) {
             let if_empty = (!self.fields_with_explicit_no.contains(&field)).then_some(false);

@@ -36,7 +36,7 @@ pub fn check_safe_to_ignore(
     let rows = || table.rows.iter().filter(|row| !row.cell(column.index).is_empty());
     let day = |row: &spreadsheet::Row, index| notation.parse_day(row.cell(index)).ok();
 
-    // Numbers such as 8.2 would be dates if a year were added.
+    // No default year here: with one, a number such as 8.2 would be read as a date.
     let day_in_column =
         |row: &spreadsheet::Row| DateNotation { default_year: None, ..notation }.parse_day(row.cell(column.index)).ok();
     let distances = || rows().filter_map(|row| Some(day_in_column(row)?.duration_since(day(row, date.index)?)));
