@@ -37,7 +37,7 @@
 //! | [`coalescing`], `transport` | write coalescing, TCP and TLS, and API keys |
 //! | `call` | [`Client`] with its call loop, [`Client::send`], request ids, paged lists and reconnection |
 //! | `builder` | [`Builder`] |
-//! | [`window`] | the state of the items of a [`StreamScheduler`] |
+//! | [`window`] | the state of the unanswered requests of a [`StreamScheduler`] |
 //! | [`zoned`] | local times and time zones as `chrono` and `chrono-tz` types |
 //! | `scheduling` | calls for triggers, their links, topics, series and executors |
 //! | `commerce` | calls for gifts, orders, payments, products and shops |

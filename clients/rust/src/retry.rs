@@ -110,7 +110,7 @@ pub struct Attempts {
 }
 
 impl Attempts {
-    /// Creates the state for a call that begins `now`. `repeatable` means that the call is idempotent.
+    /// Creates the state for a call that begins `now`. Only an idempotent call is retried after an unknown outcome.
     pub fn new(policy: Policy, now: Duration, repeatable: bool) -> Self {
         Attempts {
             policy,

@@ -103,7 +103,7 @@ impl<T> Window<T> {
         let sequence = loop {
             let sequence = self.unsent.pop_first()?;
             let item = self.items.get_mut(&sequence)?;
-            // `tick` removes an item whose deadline has passed.
+            // `begin` returns `None` if the item's deadline has passed. `tick` then removes the item.
             if item.attempts.begin(now).is_none() {
                 continue;
             }

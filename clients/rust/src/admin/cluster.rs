@@ -16,8 +16,9 @@ fn service(channel: Connection) -> ClusterServiceClient<Connection> {
 }
 
 impl Client {
-    /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum. The response has
-    /// `not_member` only if no member responds at any of the configured endpoints.
+    /// Returns the state of the cluster, with the alarms of all nodes. It works without a quorum. A node that was
+    /// removed, or not added yet, responds with `not_member`. That response is returned only if no member responds at
+    /// any of the configured endpoints.
     pub async fn cluster_status(&self) -> Result<StatusResponse, Error> {
         let first_status = self.send(StatusRequest {}).await?;
         if first_status.not_member {

@@ -1,4 +1,7 @@
 //! The [`Client`] type and its call loop: pick a node, make an attempt, and let [`crate::retry`] decide what follows.
+//!
+//! `ids` generates ids, whose timestamps follow the server's clock. `send` makes any unary call, and `reconnect`
+//! reopens the stream of a watch.
 
 pub(crate) mod ids;
 mod pagination;
@@ -140,7 +143,7 @@ impl Client {
             .map_or_else(|| self.inner.server_time.new_id(self.monotonic_now()), |ids| ids())
     }
 
-    /// Fills in the default namespace and a new request id, where they are empty.
+    /// Fills in the default namespace and a new id for the request or its trigger, where they are empty.
     pub(crate) fn fill_namespace_and_request_id(&self, namespace: &mut String, request_id: &mut String) {
         self.fill_namespace(namespace);
         if request_id.is_empty() {
@@ -154,7 +157,7 @@ impl Client {
         }
     }
 
-    /// Returns the options for an idempotent call to the leader for an id.
+    /// Returns the options for an idempotent call to the leader of the partition that has this id.
     pub(crate) fn call_options_for_id(&self, namespace: &str, id: &str) -> CallOptions {
         let partition = if self.inner.settings.routes_to_leader {
             route::partition(namespace, id, self.partitions())
@@ -223,6 +226,7 @@ impl Client {
                     }
                     return Err(attempts.verdict(error));
                 }
+                // `target` is the node for the retry: the same one, any other one, or the leader that the error names.
                 Next::Again { after, target } => {
                     next_endpoint = match (target, error.reason()) {
                         (Target::Other, Some(Reason::NotLeader | Reason::NoQuorum | Reason::OutcomeUnknown)) => {

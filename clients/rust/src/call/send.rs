@@ -72,8 +72,9 @@ impl Client {
             };
             *id = self.new_request_id();
             match self.call_with_retries(options, request.clone(), send).await {
-                // A request id contains a time, and this one was too far from the server's clock. The rejection has
-                // brought the server's time. The only attempt had no effect, so it is safe to try again with a new id.
+                // A request id contains a time, and this one was too far from the server's clock. The rejection carries
+                // the server's time, which the next id uses. The only attempt had no effect, so a retry with a new id
+                // is safe.
                 Err(error)
                     if attempt_count.load(Ordering::Relaxed) == 1 && error.reason() == Some(&Reason::RequestTooOld) =>
                 {

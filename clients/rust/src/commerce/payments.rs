@@ -14,12 +14,13 @@ impl Client {
         Ok(self.send(request).await?.payment.unwrap_or_default())
     }
 
-    /// Records an operator's finding on a payment that needs manual review.
+    /// Records whether a payment that needs manual review was captured, as an operator has found out.
     pub async fn resolve_payment(&self, request: ResolvePaymentRequest) -> Result<Payment, Error> {
         Ok(self.send(request).await?.payment.unwrap_or_default())
     }
 
-    /// Records that an operator has refunded a payment by other means, after the provider's refund failed.
+    /// Records that an operator pays a refund by other means, after the provider's refund failed. Call it before
+    /// paying: until then, a full refund may replace a partial one.
     pub async fn resolve_refund(&self, request: ResolveRefundRequest) -> Result<Payment, Error> {
         Ok(self.send(request).await?.payment.unwrap_or_default())
     }

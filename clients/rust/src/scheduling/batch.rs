@@ -63,6 +63,8 @@ impl<T> BatchResults<T> {
         errors.filter_map(Error::retry_after).max()
     }
 
+    /// Returns the result of each item. A failed item reports "no effect" only if none of its attempts can have taken
+    /// effect.
     fn finish(self) -> Vec<Result<T, Error>> {
         let items = self.results.into_iter().zip(self.unknown_outcomes);
         items

@@ -18,8 +18,9 @@ impl Client {
         loop {
             let page = self.send(request.clone()).await?;
             page.topics.into_iter().for_each(|(topic, count)| *total.topics.entry(topic).or_default() += count);
-            // The `kept` fields count matching triggers that the change leaves alone, and `left_pending` those that are
-            // in the wrong state for it. `first` holds the earliest samples.
+            // The `kept` fields count matches that are exempt from the change, such as the triggers of gifts.
+            // `left_pending` counts those that will still run because of their state, such as fired triggers in a
+            // cancellation. `first` holds the earliest samples.
             total.kept += page.kept;
             total.kept_debounced += page.kept_debounced;
             total.kept_series += page.kept_series;
@@ -56,8 +57,8 @@ impl Client {
 
     /// Requeues the dead letters in the client's namespace that match a filter, and returns their number.
     ///
-    /// A second call also takes those that have died again. To resume after an error without that, use
-    /// [`Client::preview_bulk`] and [`Client::apply_bulk`].
+    /// A second call also requeues triggers that have become dead letters again. To resume after an error without that,
+    /// use [`Client::preview_bulk`] and [`Client::apply_bulk`].
     ///
     /// ```no_run
     /// # async fn example(client: client::Client) -> Result<(), client::Error> {

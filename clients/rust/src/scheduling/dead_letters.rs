@@ -14,7 +14,8 @@ impl Client {
     /// of an older release has ignored the sort order, or a filter on the error or the time.
     pub async fn list_dead_letters(&self, request: ListDeadLettersRequest) -> Result<ListDeadLettersResponse, Error> {
         let filters_by_error = !request.error_contains.is_empty() || !request.error_group.is_empty();
-        // An `order` of 0 is the default, one partition after another.
+        // An `order` of 0 is the default, one partition after another. `died_from` and `died_to` limit the time at
+        // which a trigger became a dead letter.
         let needs_release_0_4 =
             request.order != 0 || filters_by_error || request.died_from.or(request.died_to).is_some();
         let page = self.send(request).await?;

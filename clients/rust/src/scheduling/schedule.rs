@@ -18,7 +18,8 @@ use crate::zoned;
 /// A builder for one trigger. Nothing is scheduled until [`Schedule::send`].
 ///
 /// Dependencies, a parent, children and a concurrency key are **links**. A trigger with a link is due now by default.
-/// Linked ids and keys must have the same [tag](crate::route::tag), and a generated id gets it: `{c9}-UUID`.
+/// Linked ids and keys must have the same [tag](crate::route::tag), the part in braces that selects the partition. An
+/// empty id is generated with that tag: `{c9}-UUID`.
 ///
 /// ```no_run
 /// # async fn example(client: client::Client) -> Result<(), client::Error> {
@@ -136,7 +137,8 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Sets the key that selects the executor. Default: the id.
+    /// Sets the key that selects the executor, so that triggers with the same key usually go to the same one. Default:
+    /// the id.
     pub fn shard_key(mut self, shard_key: impl Into<String>) -> Self {
         self.request.shard_key = shard_key.into();
         self
@@ -213,7 +215,8 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Like [`Schedule::children`], but a child that is a dead letter stays pending until it is requeued or dropped.
+    /// Like [`Schedule::children`], but the parent also waits for a child that is a dead letter, until that child is
+    /// dropped, or is requeued and ends.
     pub fn wait_for_dead_letters(mut self) -> Self {
         self.request.children = Some(Children { wait_for_dead_letters: true });
         self
@@ -227,7 +230,8 @@ impl<'a> Schedule<'a> {
         self
     }
 
-    /// Lets the trigger keep its slot of the [concurrency key](Schedule::concurrency) while it is a dead letter.
+    /// Makes the trigger count against the limit of its [concurrency key](Schedule::concurrency) even while it is a
+    /// dead letter.
     pub fn strict(mut self) -> Self {
         self.request.concurrency.get_or_insert_default().strict = true;
         self

@@ -7,14 +7,14 @@ use crate::call::Client;
 use crate::error::Error;
 
 impl Client {
-    /// Runs the work of a series once, now. Check the `result`: the overlap policy may have skipped or buffered the
-    /// run.
+    /// Runs the work of a series once, now. Check the `result`: if earlier work has not ended, the series' overlap
+    /// policy may have skipped this run, or buffered it for later.
     pub async fn run_series_now(&self, request: RunSeriesNowRequest) -> Result<RunSeriesNowResponse, Error> {
         self.send(request).await
     }
 
-    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended; nodes before 0.3.0 ignore
-    /// that field, and `aborted` is then `None`.
+    /// Deletes a series. With `abort_pending` it also aborts the work that has not ended, even if it has fired. Nodes
+    /// before 0.3.0 ignore that field, and the response's `aborted` is then `None`.
     pub async fn delete_series(&self, request: DeleteSeriesRequest) -> Result<DeleteSeriesResponse, Error> {
         self.send(request).await
     }

@@ -113,6 +113,7 @@ impl StreamScheduler {
 /// them; the driver performs the I/O.
 struct StreamDriver {
     client: Client,
+    /// The partition whose leader gets the stream, or `None` if one stream serves all partitions.
     partition: Option<u32>,
     capacity: usize,
     window: Window<PendingRequest>,
@@ -121,6 +122,7 @@ struct StreamDriver {
     next_endpoint: Option<String>,
     /// The number of consecutive stream failures, which determines `reopen_at`.
     consecutive_failures: u32,
+    /// The earliest time for the next stream, on the client's monotonic clock.
     reopen_at: Duration,
 }
 
@@ -234,6 +236,7 @@ impl StreamDriver {
         let rejection = result.as_ref().err();
         // The random number is the jitter of a retry's delay.
         match self.window.answered(now, response.sequence, rejection, rand::random()) {
+            // The item succeeded.
             Answered::Settled(pending) => {
                 let _ = pending.reply.send(result);
             }

@@ -29,7 +29,7 @@ impl Client {
         self.send(request).await
     }
 
-    /// Moves a trigger that has not fired, as a new generation.
+    /// Changes the due time of a trigger that has not fired. The trigger gets a new generation.
     pub async fn reschedule(&self, request: RescheduleRequest) -> Result<RescheduleResponse, Error> {
         self.send(request).await
     }
@@ -45,8 +45,8 @@ impl Client {
         self.send(request).await
     }
 
-    /// Ends the wait of a trigger that has failed an attempt or was snoozed. If neither has happened, the reason of the
-    /// error is [`Other`](crate::Reason::Other) with the text `NOT_RETRYING`.
+    /// Ends the wait of a trigger that has failed an attempt or was snoozed (postponed by its handler). If neither has
+    /// happened, the reason of the error is [`Other`](crate::Reason::Other) with the text `NOT_RETRYING`.
     pub async fn retry_now(&self, request: RetryNowRequest) -> Result<RetryNowResponse, Error> {
         self.send(request).await
     }
@@ -56,9 +56,9 @@ impl Client {
         self.send(request).await
     }
 
-    /// Atomically applies up to 32 operations to triggers with the same tag. In a rejection, the metadata `operation`
-    /// is the index of the failed operation. To set a request id or a trace context, [`send`](Client::send) a
-    /// [`TransactRequest`].
+    /// Atomically applies up to 32 operations to triggers with the same `{tag}` in their ids. In a rejection, the
+    /// metadata `operation` is the index of the failed operation. To set a request id or a trace context,
+    /// [`send`](Client::send) a [`TransactRequest`].
     ///
     /// ```no_run
     /// # async fn example(client: client::Client) -> Result<(), client::Error> {
@@ -78,6 +78,7 @@ impl Client {
     pub(crate) fn fill_schedule_defaults(&self, request: &mut ScheduleRequest) {
         if request.has_links() {
             self.fill_namespace(&mut request.namespace);
+            // Linked triggers must be in one partition, so a generated id gets the `{tag}` that the links require.
             self.generate_tagged_ids_for_links(request);
         } else {
             self.fill_namespace_and_request_id(&mut request.namespace, &mut request.id);

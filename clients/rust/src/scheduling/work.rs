@@ -22,13 +22,14 @@ impl WorkStream {
     /// Returns the next message, or `None` if the server has ended the stream.
     pub async fn message(&mut self) -> Result<Option<WorkResponse>, Error> {
         let next = self.inner.message().await;
+        // The last argument is the time limit that a timeout error reports. A stream has none.
         next.map_err(|status| Error::from_status(&status, &self.endpoint, Default::default()))
     }
 }
 
 impl Client {
-    /// Opens a work stream to `endpoint`. The first of `requests` must be a hello. There is no retry: after an error,
-    /// the caller chooses the next node.
+    /// Opens a work stream to `endpoint`. The first of `requests` must be a `Hello`, which introduces the executor.
+    /// There is no retry: after an error, the caller chooses the next node.
     pub async fn work(
         &self,
         endpoint: &str,
@@ -50,7 +51,7 @@ impl Client {
             .await
     }
 
-    /// Reports outcomes, and returns their results in request order. A retry gets the verdict ALREADY_DECIDED.
+    /// Reports outcomes, and returns their results in request order. The result of a retry is ALREADY_DECIDED.
     pub async fn complete(&self, request: CompleteRequest) -> Result<CompleteResponse, Error> {
         self.call_with_retries(CallOptions::idempotent(), request, |channel, request| async move {
             service(channel).complete(request).await
