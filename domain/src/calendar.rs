@@ -40,7 +40,7 @@ pub struct Calendar {
     /// The names of the days by date, such as `2027-02-08`. A name may be empty.
     #[prost(btree_map = "string, string", tag = "3")]
     pub days: BTreeMap<String, String>,
-    /// The built-in days that do not count, in order.
+    /// The dates of the built-in holidays that the namespace has removed, sorted.
     #[prost(string, repeated, tag = "4")]
     pub removed_built_in_days: Vec<String>,
     /// A deleted calendar keeps an empty row with its version, so that an older copy cannot bring it back.
@@ -57,7 +57,7 @@ pub struct Command {
     pub kind: Option<CommandKind>,
 }
 
-/// The kinds of command. All but `Copy` are for partition 0.
+/// The kinds of command. All but `StoreIfNewer` are for partition 0.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum CommandKind {
     #[prost(message, tag = "2")]

@@ -50,7 +50,7 @@
 //!   log. Gifts and orders use it as their version.
 //! - A time in a `u64` is replicated time, in milliseconds since 1970. Amounts are in Korean won.
 //! - Feature level N came with release 0.N.0, so `LEVEL_0_4` is level 4.
-//! - `planted::is(Bug::...)` guards a bug that tests inject, to prove that their checks find it.
+//! - `injected_bugs::is_enabled(Bug::...)` guards a bug that tests inject, to prove that their checks find it.
 
 #![expect(elided_lifetimes_in_paths, reason = "the four lifetimes of `Context` say nothing in a signature")]
 
@@ -125,7 +125,7 @@ impl Domain for Domains {
     }
 
     fn on_dead_letter(&self, cx: &mut DomainContext, namespace: &str, id: &str) -> Result<(), DomainError> {
-        // A dead letter cannot be rejected, so this context skips any trigger that cannot be scheduled.
+        // The move to the dead letters must not fail, so this context skips any trigger that cannot be scheduled.
         let mut cx = Context::for_dead_letter(cx, namespace);
         match (triggers::OwningRecordKind::from_trigger_id(id), triggers::parse_id(id)) {
             (Some(triggers::OwningRecordKind::Gift), Some(trigger)) => gift::handle_dead_letter(&mut cx, id, &trigger),
@@ -135,6 +135,7 @@ impl Domain for Domains {
             (Some(triggers::OwningRecordKind::Sale), Some(trigger)) => {
                 sale::handle_timer_dead_letter(&mut cx, id, &trigger)
             }
+            // The trigger belongs to no gift, order, sale or shop, but it may be the timer of a series.
             (None, _) => series::replace_dead_lettered_timer(&mut cx, id),
             // A shop's trigger is the alert that one of its terminals was locked. If that is lost, operators still see
             // the lock in the list of terminals.

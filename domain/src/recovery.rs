@@ -124,8 +124,8 @@ pub fn sent_gifts(rows: &dyn Read) -> Result<Vec<(String, String)>, StoreError> 
         }
         ControlFlow::Continue(())
     })?;
-    // Add all unsettled gifts, from version 0 on: prepared gifts that were sent, but whose main row does not show it
-    // yet.
+    // Add the prepared gifts that were sent, but whose main row does not show it yet. With the cursor 0, the list
+    // starts at the first one.
     gifts.extend(
         prepared::list_unsettled(rows, 0, usize::MAX)?.into_iter().map(|(_, sent)| (sent.namespace, sent.gift_id)),
     );

@@ -44,7 +44,7 @@ impl ShopApiKey {
     }
 }
 
-/// Returns the rejection of a shop key that returns the use of another shop.
+/// Returns the rejection for a shop's API key that tries to undo another shop's use.
 pub(crate) fn other_shops_use_error() -> Refusal {
     Refusal::from_public_reason("PERMISSION_DENIED", "a shop key can return only the uses of its own key or shop", [])
 }
@@ -54,7 +54,7 @@ pub(crate) fn redemption_already_undone_error(at: u64) -> Refusal {
     Refusal::from_public_reason("USE_RETURNED", text, [Detail::timestamp("returnedAt", at)])
 }
 
-/// The calls of one shop with one code. A key that is bound to no shop counts as a shop of its own.
+/// The calls of one shop with one code. An API key that is bound to no shop counts as a shop of its own.
 pub(crate) struct ShopCallAllowance {
     /// The key of the row; `None` if the caller has no limits.
     row_key: Option<Vec<u8>>,

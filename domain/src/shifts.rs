@@ -1,7 +1,7 @@
 //! The recent bulk shifts of a namespace. A *shift* moves the due times of many triggers.
 //!
-//! Repeating another bulk change is harmless, but a shift that is previewed and applied again moves the triggers twice.
-//! So shifts are remembered, and a preview reports them.
+//! Other bulk changes can be repeated without harm, but a shift that is previewed and applied again moves the triggers
+//! twice. So shifts are remembered, and a preview reports them.
 //!
 //! A shift goes through the partitions in order. The first partition records its start, and the last one its end.
 

@@ -40,7 +40,7 @@ enum IdLocation {
     /// The first field of the key is a [`subject`]: the id of a gift, or the ids of a sale and an order. An order
     /// belongs to its sale.
     SubjectInKey,
-    /// The key has a day or a digest, and then the id of a gift.
+    /// The key has a day, or the hash of a phone number or a recipient's id, and then the id of a gift.
     GiftInIndex,
     /// The value is the id of a gift.
     GiftInValue,
@@ -52,8 +52,8 @@ enum IdLocation {
     UserInValue,
     /// The value is an [`Erasure`], which names an erased user.
     ErasedUser,
-    /// The value is an [`UnsettledGift`], which names a prepared gift that was sent, but whose bookkeeping is
-    /// unfinished.
+    /// The value is an [`UnsettledGift`], which names a prepared gift that was sent, but whose main row does not record
+    /// that yet.
     UnsettledGift,
 }
 

@@ -190,7 +190,6 @@ impl<'a, 'c, 's, 'o> Context<'a, 'c, 's, 'o> {
         schedule: Schedule,
     ) -> Result<Option<Receipt>, DomainError> {
         match self.cx.replace(schedule)? {
-            // `KeptOrReplaced` is also the reply when the trigger was replaced.
             Ok(Reply::KeptOrReplaced { receipt, .. }) => Ok(Some(receipt)),
             Ok(other) => Err(DomainError::Halt(format!("a trigger of a domain was answered {other:?}"))),
             Err(SchedulerRefusal::NotFound | SchedulerRefusal::AlreadyFired(_) | SchedulerRefusal::AlreadyEnded(_)) => {
@@ -289,7 +288,8 @@ fn to_store_error(error: DomainError) -> StoreError {
     }
 }
 
-/// Converts the scheduler's reply to a cancellation or a move. The inner error means that it came too late.
+/// Converts the scheduler's reply to a cancellation (`Ended`) or a change of the due time (`Moved`). The inner error
+/// means that the command came too late.
 fn receipt_or_too_late(answer: Result<Reply, SchedulerRefusal>) -> Result<Result<Receipt, Box<Receipt>>, DomainError> {
     match answer {
         Ok(Reply::Ended(receipt) | Reply::Moved(receipt)) => Ok(Ok(receipt)),

@@ -21,7 +21,7 @@ pub(crate) struct SellerEvent<'a> {
     pub payload: Vec<u8>,
 }
 
-/// Schedules an event that is due at once. It has its label from feature level 3 on.
+/// Schedules an event that is due at once. From feature level 3 on, its trigger has the label `event`.
 pub(crate) fn schedule(cx: &mut Context, event: SellerEvent<'_>) -> Result<(), DomainError> {
     let SellerEvent { name, subject, purpose, topic, payload } = event;
     // 36 attempts, with delays that grow from a second to an hour, cover a day in which the seller's handler fails.

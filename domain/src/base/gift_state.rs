@@ -48,7 +48,7 @@ impl State {
         State::SendUnknown,
     ];
 
-    /// Returns the public name.
+    /// Returns the state's name in the API.
     pub fn name(self) -> &'static str {
         match self {
             State::Unspecified => "UNSPECIFIED",

@@ -27,7 +27,8 @@ const RECORDS_MAX: usize = 100;
 /// The length of a request id.
 const REQUEST_ID_BYTES: usize = 16;
 
-/// The commands that take a request id. The numbers are stored; up to 27 they match those in [`Kind`](crate::Kind).
+/// The commands that take a request id. The numbers are stored; up to 27 they match the Protobuf tags of
+/// [`CommandKind`](crate::CommandKind).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestKind {
     Edit = 5,
@@ -98,7 +99,6 @@ impl IdempotentRequest {
         subject: &str,
         inline_list: &[Bytes],
     ) -> Result<Option<OriginalLogEntry>, DomainError> {
-        // "request" names the row in the error if it cannot be decoded.
         match cx.get::<IdempotencyRecord>("request", &keys::idempotency_record(cx.namespace(), subject, &self.id))? {
             Some(row) if row.digest == self.digest => Ok(Some(OriginalLogEntry::new(row.log_index, row.time))),
             Some(_) => Err(Refusal::invalid("request_id", "a new one: this one was used with other content").into()),

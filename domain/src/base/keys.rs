@@ -6,8 +6,7 @@
 //! Each tag is documented as "(fields of the key) → value". In a "newest first" field, the generation of the creating
 //! command is stored with its bits inverted, so that higher numbers sort first.
 //!
-//! A gift's *link* is the recipient's secret URL. A payment is UNKNOWN while its result at the provider is not known. A
-//! *terminal* is a shop's device that redeems codes.
+//! A payment is UNKNOWN while its result at the provider is not known.
 
 use scheduler::lane::Generation;
 use scheduler::time::Timestamp;
@@ -101,9 +100,9 @@ pub const SERIES_THAT_KEEPS_SKIPPING: u8 = 0xac;
 pub const IDEMPOTENCY_RECORD: u8 = 0xad;
 /// (namespace, order's subject, voucher, number) → an older use of the voucher, moved out of the order's own row.
 pub const VOUCHER_USE: u8 = 0xae;
-/// (namespace, order's subject, voucher, request id) → the number of a use in [`VOUCHER_USE`], or a request to undo a
-/// use that arrived before the use itself. With the digest of a code and a shop in place of the request id: the number
-/// of that shop's calls.
+/// (namespace, order's subject, voucher, request id) → the number of a use in [`ARCHIVED_VOUCHER_USE`], or a request to
+/// undo a use that arrived before the use itself. With the digest of a code and a shop in place of the request id: a
+/// count of that shop's calls.
 pub const VOUCHER_REQUEST: u8 = 0xaf;
 /// (namespace, user, newest first) → a change of a wallet's balance. From feature level 3 on.
 pub const WALLET_HISTORY: u8 = 0xb0;
@@ -117,13 +116,14 @@ pub const GIFT_RETENTION: u8 = 0xb8;
 pub const ARCHIVED_PAYMENT: u8 = 0xb9;
 /// (namespace, day, gift) → the gift's send time. From feature level 3 on.
 pub const GIFT_OF_DAY: u8 = 0xba;
-/// () → how far older gifts have been added to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. With the byte 1: how far they
-/// have been cleaned of erased people.
+/// () → the cursor of the scan that adds older gifts to [`GIFT_OF_DAY`] and [`GIFT_OF_PHONE`]. A second key, with the
+/// byte 1 after the tag, has the cursor of the scan that removes erased people from them.
 pub const GIFT_BACKFILL_PROGRESS: u8 = 0xbb;
 /// (namespace, gift) → the second, small row of a prepared gift, until it is settled (merged into the gift's row). From
 /// feature level 3 on.
 pub const PREPARED_GIFT: u8 = 0xbc;
-/// (version), for all namespaces → a prepared gift that was sent and waits to be settled.
+/// (generation of the command that reported it as sent), for all namespaces → a prepared gift whose small row is still
+/// to be merged into the gift's row.
 pub const UNSETTLED_GIFT: u8 = 0xbd;
 /// (namespace, digest of a phone number, gift) → nothing: gifts by sender and recipient. From feature level 3 on.
 /// From level 4 on, the digest may also be that of a recipient's id.
@@ -271,7 +271,7 @@ pub fn ledger_day_totals_start(namespace: &str, day: u32) -> Vec<u8> {
     one_field_key(LEDGER_DAY, namespace, &day.to_be_bytes())
 }
 
-/// Returns the day and the account number in a key of [`ledger_day`].
+/// Returns the day and the account number in a key of [`ledger_day_total`].
 pub fn ledger_day_fields(key: &[u8]) -> Option<(u32, u8)> {
     let (rest, account) = key.split_last_chunk::<1>()?;
     let (_, day) = rest.split_last_chunk::<4>()?;
@@ -526,7 +526,7 @@ pub fn wallet_history(namespace: &str, user: &str, created_generation: u64) -> V
     [&two_field_key(WALLET_HISTORY, namespace, user, "")[..], &(!created_generation).to_be_bytes()].concat()
 }
 
-/// Returns the range of a user's keys in [`WALLET_MOVEMENT`] or [`WALLET_HISTORY`].
+/// Returns the range of a user's keys in [`WALLET_IDEMPOTENCY_RECORD`] or [`WALLET_HISTORY`].
 pub fn wallet_range(tag: u8, namespace: &str, user: &str) -> (Vec<u8>, Vec<u8>) {
     prefix_range(two_field_key(tag, namespace, user, ""))
 }

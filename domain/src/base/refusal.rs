@@ -38,7 +38,8 @@ pub enum Reason {
     TerminalNotAuthenticated = 10,
     /// The terminal is locked until `locked_until`.
     TerminalLocked = 11,
-    /// The public reason in `reason_name`. Businesses use this for everything that the other variants do not cover.
+    /// The reason is the API's reason code in `reason_name`, such as `SOLD_OUT`. Businesses use this for everything
+    /// that the other variants do not cover.
     Named = 12,
 }
 
@@ -47,7 +48,7 @@ pub enum Reason {
 pub struct Refusal {
     #[prost(enumeration = "Reason", tag = "1")]
     pub reason: i32,
-    /// The record or field.
+    /// The name of the field concerned, or the kind of record, such as "gift".
     #[prost(string, tag = "2")]
     pub field: String,
     /// A description of what was expected. For [`Reason::Named`], the whole message.
@@ -74,7 +75,7 @@ pub struct Refusal {
     /// For a payment or refund: the name of the state that the command asked for.
     #[prost(string, tag = "10")]
     pub target_payment_state: String,
-    /// The log entry that had already decided the matter; 0: none.
+    /// The log entry that had already fired or ended the trigger that the command would change; 0: none.
     #[prost(uint64, tag = "11")]
     pub log_index: u64,
     /// The time of that entry.

@@ -78,6 +78,7 @@ pub fn scan_table_page<M: Message + Default>(
     rows.scan(from.unwrap_or(&[table]), &[table + 1], &mut |key, value| {
         next_key = decode(row_name, value).map(|record| {
             records.push((crate::base::keys::namespace_of(key), record));
+            // Appending a zero byte gives the smallest key after this one.
             (records.len() >= max).then(|| [key, &[0]].concat())
         });
         continue_if(matches!(next_key, Ok(None)))
@@ -106,8 +107,8 @@ fn corrupt_row_error(row_name: &'static str) -> StoreError {
     StoreError(format!("{row_name} row cannot be read: damaged, or of a format this build does not know"))
 }
 
-/// Encodes a [`Command`](crate::Command) from the field number and content of its kind. This spares a business an
-/// import of `command`, which would be a cycle.
+/// Encodes a [`Command`](crate::Command) whose `oneof` field with this number holds `command`. A business cannot build
+/// the `Command` itself, because importing the module `command` would be a cycle.
 pub(crate) fn encode_command(field_number: u32, command: &impl Message) -> Vec<u8> {
     let mut bytes = Vec::new();
     prost::encoding::message::encode(field_number, command, &mut bytes);

@@ -48,7 +48,7 @@ impl OwningRecordKind {
     pub const ALL: [OwningRecordKind; 4] =
         [OwningRecordKind::Gift, OwningRecordKind::Shop, OwningRecordKind::Order, OwningRecordKind::Sale];
 
-    /// Returns the owner of a trigger, or `None` for a trigger of a client or of the server itself.
+    /// Returns `None` for a trigger of a client or of the server itself.
     pub fn from_trigger_id(id: &str) -> Option<OwningRecordKind> {
         OwningRecordKind::ALL.into_iter().find(|owner| id.starts_with(owner.prefix()))
     }
@@ -207,7 +207,7 @@ pub fn check_dead_letter_drop(id: &str) -> Result<(), &'static str> {
 
 /// A trigger to be scheduled.
 pub(crate) struct TriggerPlan<'a> {
-    /// See [`id`].
+    /// The [`subject`] of the gift, order or sale.
     pub subject: &'a str,
     pub purpose: Purpose,
     pub topic: &'a str,

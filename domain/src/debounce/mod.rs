@@ -156,6 +156,7 @@ fn join_round(cx: &mut Context, id: &str, call: &DebounceCall, round: &Round) ->
     }
     let mut joined_round = Round { calls: round.calls.saturating_add(1), ..round.clone() };
     let schedule = plan_trigger(cx, id, call, &mut joined_round)?;
+    // `None`: the round's trigger has already fired or ended.
     let Some(receipt) = cx.replace_unfired_in_caller_topic(schedule)? else { return Ok(None) };
     drop_dead_letter_of(cx, id, round.awaited_round)?;
     Ok(Some(Round { receipt: StoredReceipt::from(&receipt), ..joined_round }))
@@ -201,7 +202,8 @@ fn plan_trigger(cx: &Context, id: &str, call: &DebounceCall, round: &mut Round) 
     })
 }
 
-/// Returns whether the trigger of a round may still run. 0 is no round.
+/// Returns whether the trigger of a round exists, and has neither ended nor become a dead letter. The number 0 means no
+/// round.
 fn may_round_still_run(cx: &Context, id: &str, round_number: u64) -> Result<bool, DomainError> {
     Ok(round_number != 0 && cx.has_trigger_ended_or_is_dead(&trigger_id(id, round_number))? == Some(false))
 }

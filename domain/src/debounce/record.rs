@@ -1,6 +1,6 @@
 //! Commands, answers and the row of debounced calls. All are stored: fields keep their numbers and meanings.
 //!
-//! A *round* is the calls that are merged into one trigger.
+//! A *round* is a group of calls with one debounce id that are merged into one trigger.
 
 use bytes::Bytes;
 use scheduler::command::Schedule;
@@ -51,7 +51,7 @@ pub struct Round {
     /// The generation of the command that started the round. The id of the round's trigger ends with this number.
     #[prost(uint64, tag = "1")]
     pub number: u64,
-    /// The latest end of the round, in milliseconds.
+    /// The time at which the round ends at the latest, in milliseconds since 1970.
     #[prost(uint64, tag = "2")]
     pub deadline: u64,
     /// The number of calls so far.

@@ -17,7 +17,8 @@ use crate::base::business::BusinessCommand;
 use crate::base::context::Context;
 use crate::base::{keys, triggers};
 
-/// How long a row outlives the deadline of its round, so that a late retry of a call starts no second round.
+/// How long a row outlives the deadline (the latest possible end) of its round, so that a late retry of a call starts
+/// no second round.
 const ROW_RETENTION_MS: u64 = 60_000;
 
 /// Sets a timer after a call, unless the existing one is early enough.

@@ -1,6 +1,7 @@
 //! The commands about gifts.
 //!
-//! Here, a *link* is the recipient's secret URL, and a *round* is the turns of one send trigger.
+//! Here, a *link* is the recipient's secret URL. Each trigger that is scheduled to send a gift is one *round*, and can
+//! take several turns.
 
 use bytes::Bytes;
 use scheduler::command::LocalTime;
@@ -113,7 +114,7 @@ pub struct BeginSend {
     /// The expiry, if the gift is sent now.
     #[prost(uint64, tag = "5")]
     pub expires_at: u64,
-    /// The times of the reminders, in order, if the gift is sent now.
+    /// The times of the reminders, earliest first, if the gift is sent now.
     #[prost(uint64, repeated, tag = "6")]
     pub remind_at: Vec<u64>,
     /// The turn in which the last channel of `rejected` rejected the gift; 0: not given.

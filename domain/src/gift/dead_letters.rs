@@ -18,6 +18,7 @@ pub(crate) fn handle_dead_letter(
     trigger: &ParsedTriggerId,
 ) -> Result<(), DomainError> {
     update_gift(cx, trigger_id, trigger)?;
+    // The dead letter's payload or error may name a person who has been erased or replaced.
     redaction::redact_new_dead_letter(cx, &trigger.subject)
 }
 
@@ -37,6 +38,7 @@ fn update_gift(cx: &mut Context, trigger_id: &str, trigger: &ParsedTriggerId) ->
     let Some(gift) = get(cx, cx.namespace(), &trigger.subject)? else { return Ok(()) };
     let payment = payment::find(cx, &gift.id)?;
     let gift_waits_for_trigger = match trigger.purpose {
+        // This trigger asks the provider whether the gift's message was sent.
         Purpose::CheckSend => gift.state() == State::SendUnknown,
         Purpose::Remind | Purpose::Expire => {
             gift.state().is_held_by_recipient() && gift.reminder_or_expiry_trigger_id == trigger_id

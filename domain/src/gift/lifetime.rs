@@ -55,6 +55,7 @@ pub(crate) fn expire(cx: &mut Context, command: &Expire) -> Result<CommandOutcom
     }
     change_state(cx, &mut gift, State::Expired, "not used in time")?;
     triggers::cancel_and_clear_id(cx, &mut gift.reminder_or_expiry_trigger_id)?;
+    // A gift whose link was lost in a restore from backup needs manual review even after it has expired.
     end_review_unless_link_lost(cx, &mut gift)?;
     // `Delivered` is the ledger account that has the money of sent gifts.
     start_refund(cx, &gift, Account::Delivered, "the gift was not used in time")?;

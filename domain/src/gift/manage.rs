@@ -100,7 +100,7 @@ pub(crate) fn cancel(cx: &mut Context, command: Cancel) -> Result<CommandOutcome
         request.remember(cx, &gift.id, &mut gift.recent_requests)?;
         if !gift.is_cancel_requested {
             gift.is_cancel_requested = true;
-            // If the capture is being requested again, only query its result from now on.
+            // If the provider is to be asked again to capture the payment, only query the payment's status instead.
             crate::payment::replace_reconfirmation_with_query(cx, &gift.id)?;
             let sender_event = "taken back by the sender, whatever becomes of the payment";
             add_history_event(

@@ -30,7 +30,7 @@ pub(super) fn schedule_with_adjusted_channels(
     kind: NotificationKind,
     adjust_channels: impl FnOnce(&mut Vec<Channel>),
 ) -> Result<bool, DomainError> {
-    // The notification would keep personal data that `save` is about to erase.
+    // Saving an ended gift removes the personal data of an erased person. The notification must not keep a copy of it.
     if gift.sender_erased && gift.has_ended() && kind != NotificationKind::Attention {
         return Ok(false);
     }

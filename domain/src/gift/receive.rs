@@ -48,6 +48,8 @@ pub(crate) fn transfer(cx: &mut Context, command: Transfer) -> Result<CommandOut
         return Err(Refusal::wrong_state(gift.state(), State::Sent).into());
     }
     if gift.transferred {
+        // A transfer does not change the state, so the target state is the current one. The text states when the
+        // command is allowed.
         return Err(Refusal::too_late(gift.state(), gift.state(), "once, and it has been passed on").into());
     }
     let state = gift.state();
@@ -93,6 +95,7 @@ pub(super) fn change_holder(
     cx.put_raw(&link_key, gift.id.as_bytes())?;
     cx.put_raw(&code_key, gift.id.as_bytes())?;
     gift.secrets = secrets;
+    // `restored` handles gifts that were restored from a backup, and may still accept a code from before it.
     super::restored::after_secrets_replaced(cx, gift)?;
     gift.holder_number += 1;
     gift.has_link_arrived = false;

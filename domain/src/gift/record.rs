@@ -1,8 +1,8 @@
 //! The stored record of a gift.
 //!
-//! The *link* is the secret URL of the gift's page. A turn that is granted while an earlier attempt on its channel has
-//! no result is *resumed*: it continues that attempt. A *nonce* is the random number that identifies an executor's
-//! request for a turn, and is the same in its retries.
+//! A turn that is granted while an earlier attempt on its channel has no result is *resumed*: it continues that
+//! attempt. A *nonce* is the random number that identifies an executor's request for a turn, and is the same in its
+//! retries. All times are in Unix milliseconds.
 
 use crate::base::secret::HashedAndEncryptedSecret;
 use std::sync::LazyLock;
@@ -28,7 +28,7 @@ pub struct GiftSecrets {
     /// The token of the link.
     #[prost(message, optional, tag = "1")]
     pub link: Option<HashedAndEncryptedSecret>,
-    /// The code.
+    /// The code that a shop redeems.
     #[prost(message, optional, tag = "2")]
     pub code: Option<HashedAndEncryptedSecret>,
 }
@@ -133,7 +133,7 @@ pub struct RestoreMarks {
     /// The same for the code.
     #[prost(bytes = "bytes", tag = "2")]
     pub pre_restore_code_hash: Bytes,
-    /// True while the stored link and code do not work, because the restore lacked the cluster's key for them.
+    /// True while the stored link and code do not work, because the restore lacked the gift key.
     #[prost(bool, tag = "3")]
     pub is_link_lost: bool,
     /// The time of the decision to send the gift with a new link, although the lost cluster may have sent it; 0: none.
@@ -302,7 +302,7 @@ impl Gift {
         self.restore_marks.as_ref().is_some_and(|restored| restored.pre_restore_link_hash == hash)
     }
 
-    /// Returns whether the stored link and code do not work, because a restore lacked the cluster's key for them.
+    /// Returns whether the stored link and code do not work, because a restore lacked the gift key.
     pub fn is_link_lost_in_restore(&self) -> bool {
         self.restore_marks.as_ref().is_some_and(|restored| restored.is_link_lost)
     }

@@ -74,7 +74,9 @@ pub(crate) fn redeem(cx: &mut Context, mut command: Redeem) -> Result<CommandOut
             _ => Ok(original.replayed_outcome(gift)),
         };
     }
+    // The state only appears in the rejection, as the one that was requested.
     check_not_expired(cx, &gift, State::Used)?;
+    // The text describes the event in the gift's history.
     change_state(cx, &mut gift, State::Used, "used")?;
     request.remember(cx, &gift.id, &mut gift.recent_requests)?;
     if cx.has_feature_level_5() {
@@ -145,7 +147,8 @@ fn undo_redemption(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError>
     let redemption = gift.redemption.get_or_insert_default();
     redemption.request_id.clear();
     redemption.returned_at = cx.now().as_millis();
-    // The holder has shown the code, so the sender can no longer redirect the gift.
+    // The holder has shown the code, which proves that the link arrived. So the sender can no longer redirect the gift
+    // to another address.
     arrival::mark_link_arrived(cx, gift);
     undelivered::clear_review_mark(cx, gift)?;
     let next_reminder = gift.next_reminder_index;
@@ -165,6 +168,7 @@ fn load_shop_allowance(
     code_hash: &[u8],
     caller: Option<&ShopApiKey>,
 ) -> Result<ShopCallAllowance, DomainError> {
+    // The counters are stored in the table of the gift's idempotency records.
     ShopCallAllowance::load(cx, code_hash, caller, |name| keys::idempotency_record(cx.namespace(), &gift.id, name))
 }
 

@@ -1,7 +1,10 @@
 //! Reserves a gift, and applies the results of its payment.
 //!
-//! A gift stores a copy of its product, with the version. A reservation reads the product from the local replica, and
-//! asks its leader only if it is missing there.
+//! A gift stores a copy of its product, with the version. The command carries that copy: the server reads the product
+//! from its local replica, and asks the leader of the product's partition only if it is missing there.
+//!
+//! Each result of the payment ends the gift's manual review, unless a restore from a backup has lost the recipient's
+//! secret URL ([`end_review_unless_link_lost`]).
 
 use scheduler::domain::DomainError;
 use scheduler::injected_bugs::{self, Bug};

@@ -194,7 +194,7 @@ fn stop_sending(cx: &mut Context, gift: &Gift) -> Result<(), DomainError> {
 }
 
 /// Puts a gift whose send trigger has become a dead letter up for manual review, if the lost cluster may have sent it.
-/// Returns whether it did. A refund would kill a link that its recipient may have.
+/// Returns whether it did. A refund would invalidate a link that its recipient may have.
 pub(super) fn request_review_if_possibly_sent(cx: &mut Context, gift: &Gift) -> Result<bool, DomainError> {
     const REVIEW_REASON: &str = "it may have been sent before a restore: requeue its dead letter, or cancel it";
     let needs_review =

@@ -116,8 +116,8 @@ fn resend(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
         )
         .into());
     }
-    // The link takes the same way as the first time: to the recipient without push (`Arrived`), or to the sender to
-    // forward (`PassOn`).
+    // The link takes the same route as the first time. If the recipient has no address for gifts, the sender gets it to
+    // forward (`PassOn`). Otherwise the recipient gets it (`Arrived`), but not as a push notification.
     let is_scheduled = if gift.recipient().gift_channels().is_empty() {
         notify::schedule(cx, gift, NotificationKind::PassOn)?
     } else {
@@ -167,7 +167,8 @@ fn refund(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
     start_refund(cx, gift, Account::Delivered, "the seller cancelled the gift").map(drop)
 }
 
-/// Like [`Refusal::wrong_state`], whose text would be untrue here: a RESERVED gift can become SENT or CANCELLED.
+/// Returns WRONG_STATE with its own explanation. [`Refusal::wrong_state`] would claim that the gift cannot reach the
+/// state `wanted`, but a RESERVED gift can become SENT or CANCELLED.
 fn wrong_state_error(gift: &Gift, wanted: State, explanation: &str) -> Refusal {
     let state = gift.state().name();
     let details = [Detail::text("state", state), Detail::text("wanted", wanted.name())];

@@ -5,7 +5,8 @@
 //!                                           `--> delivery check
 //! ```
 //!
-//! The reminders and the expiry share one trigger at a time, the *lifetime timer*. Each schedules the next.
+//! A *round* is one try to send the gift. If it fails, the next round begins after a pause. The reminders and the
+//! expiry share one trigger at a time, and each schedules the next.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -71,8 +72,8 @@ pub(crate) fn schedule_delivery_check(
     Ok(())
 }
 
-/// Replaces the gift's timer with the first future reminder from index `first_index` on, or with the expiry if none is
-/// left.
+/// Replaces the gift's reminder or expiry trigger with the first future reminder from index `first_index` on, or with
+/// the expiry if none is left.
 pub(super) fn schedule_reminder_or_expiry(
     cx: &mut Context,
     gift: &mut Gift,

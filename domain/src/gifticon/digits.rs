@@ -1,4 +1,4 @@
-//! Gift codes of 19 digits and a check digit. They hold 51 random bits, and 12 bits for the gift's hash slot, masked
+//! Gift codes of 19 digits and a check digit. They hold 51 random bits, and 12 bits for the gift's hash slot, XORed
 //! with a hash of the random bits.
 //!
 //! They are easier to guess than codes with letters, so shops' terminals must authenticate to redeem them and are

@@ -16,9 +16,9 @@ pub struct RandomBits(pub u64);
 
 /// Builds a code, without spaces.
 ///
-/// The code contains the hash slot of its gift or voucher, masked by the rest of the code. Codes of different
-/// partitions therefore never collide, and a lookup goes to one partition only. The last character is a check
-/// character.
+/// The code contains the hash slot of its gift or voucher, XORed with a hash of the random part so that it is not
+/// visible. Codes of different partitions therefore never collide, and a lookup goes to one partition only. The last
+/// character is a check character.
 pub fn build_code(form: CodeForm, hash_slot: u16, bits: RandomBits) -> String {
     match form {
         CodeForm::Base32 => base32::encode(hash_slot, bits.0),

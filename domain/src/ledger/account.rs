@@ -1,4 +1,4 @@
-//! The accounts and days of the ledger.
+//! The accounts and days of the ledger. Money is *captured* when the payment provider collects it from the payer.
 
 use scheduler::time::Timestamp;
 

@@ -14,7 +14,7 @@ use crate::base::{keys, stored};
 /// The balances of the ledger, in won. `captured` is the sum of the other five.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
-    /// Everything that was ever captured.
+    /// All money that was ever captured (collected) from payers.
     pub captured: i64,
     /// Paid for gifts that are not sent yet.
     pub held: i64,

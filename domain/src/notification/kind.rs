@@ -28,7 +28,7 @@ pub enum NotificationKind {
     ExpiresSoon = 8,
     /// To the operators: a gift or an order needs manual review.
     Attention = 9,
-    /// To the sender: a payment that was still open when the reservation returned has been declined.
+    /// To the sender: the payment, which had no result yet when the call `Reserve` returned, has been declined.
     Declined = 10,
     /// To the operators: a terminal is locked and may have been used to guess codes.
     TerminalLocked = 11,
@@ -52,6 +52,7 @@ impl NotificationKind {
     /// is retried for most of a day, about as long as the gift's own message. Others are retried for two hours, after
     /// which they are of little use.
     pub(super) fn retry_policy(self) -> RetryPolicy {
+        // The arguments are the number of attempts, and the first and the longest pause in milliseconds.
         triggers::retry_policy(if self.is_first_link_delivery() { 100 } else { 18 }, 1_000, 900_000)
     }
 }

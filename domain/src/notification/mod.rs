@@ -120,6 +120,7 @@ pub(crate) fn schedule(cx: &mut Context, notice: &Notice) -> Result<bool, Domain
     let masked_address =
         |channel: Channel| MaskedAddress { channel: channel.into(), address: mask::address(addressee, channel) };
     let addresses = notice.channels().map(masked_address).collect();
+    // The id of the trigger that is scheduled next contains this number, which ties the record to it.
     let number = cx.generation().number();
     let skipped_before = cx.skipped_trigger_count();
     schedule_without_record(cx, notice, first_channel)?;

@@ -79,7 +79,7 @@ pub struct Notification {
     pub undelivered: bool,
 }
 
-/// The newest notifications of a gift, in order.
+/// The newest notifications of a gift, oldest first.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(super) struct NotificationsRow {
     #[prost(message, repeated, tag = "1")]
@@ -257,6 +257,7 @@ pub(crate) fn delete_all(cx: &mut Context, gift_id: &str) -> Result<(), DomainEr
 /// Ends the trigger of a notification in any state, and removes its payload.
 pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Result<(), DomainError> {
     cx.drop_dead_letter(trigger_id)?;
+    // An abort cancels a trigger even if it has fired.
     cx.abort_trigger(trigger_id)?;
     if cx.has_feature_level_4() {
         // A trigger that was completed without a result may still have its row, and so its payload.
@@ -265,7 +266,7 @@ pub(super) fn end_and_redact_trigger(cx: &mut Context, trigger_id: &str) -> Resu
     Ok(())
 }
 
-/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications of a gift, in order.
+/// Returns the newest [`NOTIFICATIONS_PER_GIFT_MAX`] notifications of a gift, oldest first.
 pub fn list(rows: &dyn Read, namespace: &str, gift_id: &str) -> Result<Vec<Notification>, StoreError> {
     let row: Option<NotificationsRow> = stored::read(rows, "notifications", &keys::notifications(namespace, gift_id))?;
     Ok(row.unwrap_or_default().notifications)

@@ -43,8 +43,8 @@ impl CurrentPersonalData<'_> {
 
 /// Redacts the stored notifications and their triggers, and returns whether anything changed.
 ///
-/// A notification is ended if its addressee no longer matches the gift's sender or recipient. If `must_still_be_sent`
-/// returns true for it, it is still tried, but does not stay as a dead letter.
+/// A notification's trigger is ended if its addressee no longer matches the gift's sender or recipient. If
+/// `must_still_be_sent` returns true, the trigger may go on running instead, and is ended only if it is a dead letter.
 pub(crate) fn redact(
     cx: &mut Context,
     current: &CurrentPersonalData<'_>,
@@ -95,6 +95,7 @@ fn redact_masked_fields(notification: &mut Notification, addressee: &Party) {
         // No personal data.
         trigger_number: _, news: _, created_at: _, status: _, ended_at: _, channel: _, provider_id: _, holder_number: _, undelivered: _,
     } = notification;
+    // `to` is the masked name.
     if *to != mask::name(&addressee.name) {
         to.clear();
     }

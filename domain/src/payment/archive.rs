@@ -33,6 +33,7 @@ pub(crate) fn archive_and_delete<'a>(
         && let Some(payment) = get(cx, namespace, id)?.filter(|payment| payment.captured_won > 0)
     {
         let Payment { provider, amount_won, state, captured_won, captured_at, .. } = payment;
+        // `refund` is the state of the refund.
         let Payment { refund, refunded_at, partial_refund_number: part, partially_refunded_won: parts_won, .. } =
             payment;
         let refunded_manually = payment.refunded_manually
@@ -58,5 +59,6 @@ pub(crate) fn archive_and_delete<'a>(
 /// Returns the summary of a deleted payment.
 pub fn get_archived_summary(rows: &dyn Read, namespace: &str, id: &str) -> Result<Option<Payment>, StoreError> {
     let summary: Option<Payment> = stored::read(rows, "archived payment", &keys::archived_payment(namespace, id))?;
+    // `order_id` is the merchant's id of the payment, not the id of an order in a sale.
     Ok(summary.map(|summary| Payment { id: id.to_owned(), order_id: id.to_owned(), ..summary }))
 }

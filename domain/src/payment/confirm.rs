@@ -68,6 +68,7 @@ pub(super) fn confirm_again(cx: &mut Context, payment: &mut Payment) -> Result<(
 pub(crate) fn replace_reconfirmation_with_query(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let mut payment = find(cx, id)?;
     if payment.is_confirmation_repeated && payment.has_trigger_for(Purpose::ConfirmPayment) {
+        // Unlike cancelling, aborting also stops a trigger that has fired.
         cx.abort_trigger(&payment.confirm_or_query_trigger_id)?;
         schedule_status_query(cx, &mut payment)?;
     }

@@ -71,8 +71,8 @@ pub(crate) trait PaymentHooks {
     /// Returns whether an operator must, or may, resolve the payment.
     fn needs_review(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
 
-    /// Returns whether an open payment has had no result for so long that an operator may resolve it, even if no
-    /// executor ever worked on it.
+    /// Returns whether a payment has had no result for so long that an operator may resolve it, even if no executor
+    /// ever worked on it.
     fn is_payment_stalled(&self, cx: &Context, payment: &Payment) -> Result<bool, DomainError>;
 
     /// Returns the answer to an operator's request that was already applied.

@@ -114,7 +114,6 @@ pub fn wallet_debit_id(namespace: &str, payment: &Payment) -> String {
 }
 
 pub(crate) fn find(cx: &Context, id: &str) -> Result<Payment, DomainError> {
-    // "payment" names the row in errors.
     let payment = cx.get("payment", &keys::payment(cx.namespace(), id))?;
     Ok(payment.ok_or_else(|| Refusal::not_found("payment"))?)
 }

@@ -23,7 +23,7 @@ pub(crate) const REFUND_REVIEW_REASONS: [&str; 2] = [REJECTED_REASON, DEAD_LETTE
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum RefundOutcome {
-    /// Never sent.
+    /// The Protobuf default. A command with this value is rejected.
     Unspecified = 0,
     /// The requested amount was refunded.
     Done = 1,
@@ -75,8 +75,9 @@ pub(crate) fn request_partial_refund(
     if payment.owes_refund() { save(cx, payment) } else { schedule_next_part(cx, payment) }
 }
 
-/// Turns the partial refunds that are owed into one full refund, if [that is possible](Payment::can_merge_refunds).
-/// Some payments can only be refunded in full. If it returns true, the caller must request that refund.
+/// Some payments can only be refunded in full. So after a partial refund has failed, this turns it and the queued ones
+/// into one full refund, if [they cover the whole payment](Payment::can_merge_refunds). If it returns true, the caller
+/// must request that refund.
 fn try_merge_into_full_refund(cx: &Context, payment: &mut Payment) -> bool {
     let can_merge = cx.has_feature_level_4() && payment.can_merge_refunds();
     if can_merge {
@@ -115,7 +116,8 @@ fn idempotency_key(cx: &Context, payment: &Payment) -> String {
 
 fn schedule_refund(cx: &mut Context, payment: &mut Payment, idempotency_key: String) -> Result<(), DomainError> {
     payment.refund = RefundState::Requested.into();
-    // Executors that know only whole refunds must never get a partial one.
+    // Executors that know only whole refunds must never get a partial one, so it has its own topic. `balance_won` is
+    // the unrefunded amount that the provider should have before a partial refund.
     let (topic, balance_won) = match payment.partial_refund_number {
         0 => (triggers::PAYMENT_REFUND_TOPIC, 0),
         _ => (triggers::PARTIAL_REFUND_TOPIC, payment.captured_won - payment.partially_refunded_won),

@@ -158,7 +158,7 @@ pub(crate) fn resolve_refund<O: PaymentHooks>(
             payment: id,
             outcome: RefundOutcome::Done.into(),
             error: String::new(),
-            // 0 stands for the full refund.
+            // The number of the partial refund, or 0 for the full refund.
             part: payment.partial_refund_number,
         },
     )
@@ -197,6 +197,7 @@ fn check_not_wallet(payment: &Payment) -> Result<(), Refusal> {
     if payment.is_from_wallet() {
         let text =
             "only the wallet can say that its money moved: retry the refund, or declare the payment not captured";
+        // `[]`: the error has no machine-readable details.
         return Err(Refusal::from_public_reason("WRONG_STATE", text, []));
     }
     Ok(())

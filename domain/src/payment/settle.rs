@@ -1,5 +1,5 @@
 //! Applies a provider's result for a payment. It comes from the *confirmation*, the call that captures the money, or
-//! from a later *query* of the payment's status.
+//! from a later *query* of the payment's status. Through [`PaymentHooks`], the gift or order reacts to the result.
 
 use prost::Message;
 use scheduler::domain::DomainError;
@@ -39,6 +39,7 @@ pub enum Outcome {
 /// Reports the provider's result for a payment.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SettlePayment {
+    /// The payment's id.
     #[prost(string, tag = "1")]
     pub payment: String,
     #[prost(enumeration = "Outcome", tag = "2")]
@@ -52,7 +53,7 @@ pub struct SettlePayment {
     /// The provider's error code and message, at most 256 characters.
     #[prost(string, tag = "5")]
     pub error: String,
-    /// For `Captured`, the time until which the provider accepts refunds; 0: for as long as a gift can wait.
+    /// For `Captured`, the time until which the provider accepts refunds; 0: no deadline is known.
     #[prost(uint64, tag = "6")]
     pub refundable_until: u64,
     /// For `Captured`, whether the provider refunds only the whole amount.
@@ -83,6 +84,8 @@ pub(crate) fn settle_payment<O: PaymentHooks>(
         result => result?,
     };
     let outcome = match command.outcome() {
+        // A payment that never reached the provider is normally undone, as if it had not begun. If the gift or order
+        // does not allow that, the payment fails.
         Outcome::NotReached
             if payment.awaits_first_confirmation() && !hooks.may_undo_unsent_payment(cx, &payment.id)? =>
         {

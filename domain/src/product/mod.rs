@@ -17,7 +17,7 @@ pub const BRAND_CHARS_MAX: usize = 60;
 /// limit on how far ahead a trigger can be due.
 pub const VALID_DAYS_MAX: u32 = 3_650;
 
-/// The format of a product's codes.
+/// The format of the redemption codes of a product's gifts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum CodeForm {
@@ -52,7 +52,7 @@ pub struct Product {
     pub image_url: String,
     #[prost(enumeration = "CodeForm", tag = "8")]
     pub code_form: i32,
-    /// Whether gifts of it can be reserved.
+    /// Whether senders can order new gifts of it.
     #[prost(bool, tag = "9")]
     pub on_sale: bool,
     /// The reminders, in days before the expiry and in descending order; at most 8.
@@ -61,7 +61,7 @@ pub struct Product {
     /// The hour of the reminders in the recipient's time zone: 0..23.
     #[prost(uint32, tag = "11")]
     pub remind_hour: u32,
-    /// The topic for the events of its gifts; empty: there are none.
+    /// The topic that gets a trigger when one of its gifts changes state or is transferred. Empty for none.
     #[prost(string, tag = "12")]
     pub topic: String,
 }
@@ -97,6 +97,7 @@ pub(crate) fn put(cx: &mut Context, command: PutProduct) -> Result<Product, Doma
 
 /// Validates the product in a command, and returns it as the feature level in force stores it.
 pub(crate) fn normalize_and_check(cx: &Context, product: Option<Product>) -> Result<Product, Refusal> {
+    // The second argument of `invalid` is what the field was expected to be.
     let mut product = product.ok_or_else(|| Refusal::invalid("product", "present"))?;
     if !cx.has_feature_level_3() {
         // Older replicas do not know the field. The server never proposes it at this level.

@@ -31,7 +31,8 @@ pub(crate) fn for_each_key_to_read(kind: &CommandKind, namespace: &str, mut pref
                 prefetch_key(keys::gift_code_index(namespace, &code.hash));
             }
         }
-        // Gifts that are sent in a burst were prepared in advance, so the report reads only their small second row.
+        // `Sent` reports that a gift was sent. Gifts that are sent in a burst were prepared in advance, so the report
+        // reads only their small second row.
         CommandKind::Sent(command) => prefetch_key(keys::prepared_gift(namespace, &command.gift)),
         CommandKind::ReportNotification(command) => prefetch_key(keys::notifications(namespace, &command.gift)),
         // The business lists its own keys, with `Business::prefetch_keys`.

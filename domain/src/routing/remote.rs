@@ -41,6 +41,7 @@ impl Step {
                     kind: wallet::MovementKind::Refund.into(),
                     user: work.payment_key,
                     deduplication_id: payment::per_payment_idempotency_prefix(&work.idempotency_key).to_owned(),
+                    // Partial refunds are numbered from 1, and 0 is a full refund.
                     refund_number: work.part,
                     reference: work.payment,
                     won: work.amount_won,

@@ -18,6 +18,7 @@ pub fn validate_for_trigger(trigger_id: &str, result: CommandKind) -> Result<Com
     let Some(parsed_id) = triggers::parse_id(trigger_id) else {
         return Err("expected no result: the trigger does not belong to a gift or an order".to_owned());
     };
+    // Such a trigger only informs the seller of a changed gift, or of the rejected orders of a sale.
     if parsed_id.purpose == Purpose::GiftOrSaleEvent {
         return Err("expected no result: an event cannot change its gift".to_owned());
     }
@@ -42,8 +43,9 @@ pub fn validate_for_trigger(trigger_id: &str, result: CommandKind) -> Result<Com
 
 /// Validates a result like [`validate_for_trigger`], and converts it into the outcome of the delivery.
 ///
-/// A payment whose provider was not reached is deleted, and is never queried again. So that result counts only if no
-/// other executor has received the trigger, since that one may have reached the provider.
+/// If no request reached the payment provider, the payment is deleted, and is never queried again. Another executor
+/// that has received the trigger may have reached the provider. So that result becomes `EndedWithoutEffect`, which
+/// counts only if it comes from the current lease holder.
 pub fn to_work_result(trigger_id: &str, result: CommandKind) -> Result<WorkResult, String> {
     let kind = validate_for_trigger(trigger_id, result)?;
     let was_not_reached =
@@ -86,12 +88,14 @@ pub fn is_result_required(trigger_id: &str) -> bool {
 /// Returns the gift or order that a result is about, or `None` for a command that executors may not report.
 fn gift_or_order_id(result: &CommandKind) -> Option<&str> {
     Some(match result {
-        // A payment has the id of its subject.
+        // `Settle…` reports the provider's result. A payment has the id of its gift or order.
         CommandKind::SettlePayment(command) => &command.payment,
         CommandKind::SettleRefund(command) => &command.payment,
         CommandKind::Sent(command) => &command.gift,
+        // The gift was certainly not sent, and needs a retry.
         CommandKind::SendLater(command) => &command.gift,
         CommandKind::SendUnknown(command) => &command.gift,
+        // A later finding on whether the gift was sent.
         CommandKind::ResolveSend(command) => &command.gift,
         CommandKind::ReportNotification(command) => &command.gift,
         _ => return None,

@@ -137,8 +137,8 @@ pub struct PlaceOrder {
     /// One for each unit, if the item has named seats.
     #[prost(string, repeated, tag = "7")]
     pub seats: Vec<String>,
-    /// The operator who gives the order manually; empty for a user's own order. A given order is free, and ignores the
-    /// sale's times, the line and the user limit.
+    /// The operator who issues the order manually; empty for a user's own order. Such an order is free, and ignores
+    /// the sale's times, the line and the user limit.
     #[prost(string, tag = "8")]
     pub given_by: String,
 }
@@ -165,8 +165,8 @@ pub struct CancelOrder {
     pub sale: String,
     #[prost(string, tag = "2")]
     pub order: String,
-    /// The number of units to cancel: unused ones first, from the last. If this, `seats` and `voucher_numbers` are all
-    /// empty, all remaining units are cancelled.
+    /// The number of units to cancel: unused ones first, starting at the last voucher. If this, `seats` and
+    /// `voucher_numbers` are all empty, all remaining units are cancelled.
     #[prost(uint32, tag = "3")]
     pub units: u32,
     /// The seats to cancel.
@@ -175,7 +175,7 @@ pub struct CancelOrder {
     /// The vouchers to cancel, counted from 1.
     #[prost(uint32, repeated, tag = "5")]
     pub voucher_numbers: Vec<u32>,
-    /// Refunds the whole price, regardless of the terms and of any use.
+    /// Refunds the whole price, regardless of the cancellation terms, and even if vouchers were used.
     #[prost(bool, tag = "6")]
     pub in_full: bool,
     /// The request id: 16 bytes, or empty.
@@ -243,10 +243,10 @@ pub struct Housekeeping {
     /// The version of the sale when this was scheduled.
     #[prost(uint64, tag = "2")]
     pub sale_version: u64,
-    /// The last user whose place was deleted.
+    /// The cursor among places: the last user whose place an earlier batch deleted.
     #[prost(string, tag = "3")]
     pub after_user: String,
-    /// The last order that was examined.
+    /// The cursor among orders: the last order that an earlier batch examined.
     #[prost(string, tag = "4")]
     pub after_order: String,
 }
@@ -356,7 +356,7 @@ pub struct ReissueVoucher {
     /// The voucher, counted from 1; 0: the only one.
     #[prost(uint32, tag = "3")]
     pub voucher_number: u32,
-    /// The new holder; empty: the present one.
+    /// The user who gets the voucher; empty: it stays with its current user.
     #[prost(string, tag = "4")]
     pub new_holder: String,
     /// The generated code.

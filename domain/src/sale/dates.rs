@@ -1,4 +1,5 @@
-//! Changes of the dates of an item that has orders: the start of its show, or the validity of its vouchers.
+//! Changes of the dates of an item that has orders: the start of its show, or the validity of its vouchers. The
+//! vouchers are *tickets* if the item has a start time, seats or a show.
 //!
 //! One command cannot rewrite all orders of an item. So the item remembers its former dates, and each order takes its
 //! dates from the item when it is read. From feature level 4 on, an order keeps the latest expiry and the latest
@@ -69,7 +70,7 @@ impl FormerDates {
 }
 
 impl Item {
-    /// Returns its former dates, if this version of the sale has replaced them for tickets that were sold or held.
+    /// Returns the dates that this version of the sale has replaced, if the item had sold or held tickets at that time.
     pub fn dates_replaced_by(&self, version: u64) -> Option<&FormerDates> {
         self.former_dates
             .last()
@@ -136,7 +137,7 @@ pub(super) fn set_date_change_fields(cx: &Context, old: Option<&ItemWithCounts>,
     });
 }
 
-/// Replaces the two oldest entries with one that has the better value of each date.
+/// Replaces the two oldest entries with one that has, for each date, the value that is better for the buyers.
 fn merge_oldest_two(former: &mut Vec<FormerDates>) {
     let oldest = former.remove(0);
     let next = &mut former[0];
@@ -196,8 +197,8 @@ pub(super) fn clear_latest_start_below_level_4(cx: &Context, order: &mut Order) 
     }
 }
 
-/// Returns the row to store for a changed order, if [`apply_item_dates`] has given it provisional dates. Stored dates
-/// would outlast their correction.
+/// Returns the row to store for a changed order, if [`apply_item_dates`] has given it provisional dates. Those must not
+/// be stored, because the order would keep them even if the seller corrects them.
 pub(super) fn row_without_provisional_dates(
     cx: &Context,
     item: &Item,
@@ -253,5 +254,6 @@ pub(super) fn schedule_dates_changed_event(
         version: version.to_string(),
     })?;
     let subject = subject::of_sale(sale);
+    // The `purpose` only distinguishes the event's trigger from the sale's other triggers.
     event::schedule(cx, SellerEvent { name, subject: &subject, purpose: Purpose::Notify, topic: &item.topic, payload })
 }

@@ -34,7 +34,7 @@ const HISTORY_ROWS_PER_BATCH: usize = 50;
 pub(super) fn save_and_reschedule(cx: &mut Context, mut sale: Sale) -> Result<(), DomainError> {
     triggers::cancel_if_possible(cx, &sale.housekeeping_trigger_id)?;
     line::admit_waiting(cx, &sale)?;
-    // Users may still wait in a line that was removed.
+    // Users may still be waiting although the line was removed from the sale's settings.
     let has_line = sale.line.is_some() || line::read_counters(cx, cx.namespace(), &sale.id)?.waiting_count() > 0;
     let opens_later = has_line && cx.now().as_millis() < sale.opens_at;
     let due = if opens_later { sale.opens_at } else { cleanup_starts_at(&sale) };
@@ -64,7 +64,7 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
     if now < cleanup_starts_at(&sale) {
         return save_and_reschedule(cx, sale);
     }
-    // The blocks are the bitmaps of the users who left the line.
+    // The blocks are the bitmaps of the users who left the line. Each call returns whether it deleted anything.
     if delete_some_places(cx, &sale, &mut progress)? || departures::delete_some_bitmap_blocks(cx, &sale.id)? {
         return schedule_next(cx, &mut sale, now, progress);
     }
@@ -77,6 +77,7 @@ pub(super) fn run_batch(cx: &mut Context, mut sale: Sale, mut progress: Housekee
     let has_more = orders.len() == ORDERS_PER_BATCH;
     for order in orders {
         let id = order.id.clone();
+        // False means that this order needs another batch.
         if !delete_order_if_old(cx, order, keep_ms)? {
             return schedule_next(cx, &mut sale, now, progress);
         }
@@ -110,8 +111,8 @@ fn delete_some_places(cx: &mut Context, sale: &Sale, progress: &mut Housekeeping
     Ok(true)
 }
 
-/// Deletes an order that is old enough and settled. Its units and seats stay sold. Returns false if its history needs
-/// another batch, and true if the order was deleted or is kept.
+/// Deletes an order that is old enough, unless it is pending, is owed a refund or needs manual review. Its units and
+/// seats stay sold. Returns false if its history needs another batch, and true if the order was deleted or is kept.
 fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Result<bool, DomainError> {
     let namespace = cx.namespace();
     let last_valid_at = order.vouchers.iter().map(|voucher| voucher.expires_at).fold(order.placed_at, u64::max);
@@ -139,6 +140,7 @@ fn delete_order_if_old(cx: &mut Context, mut order: Order, keep_ms: u64) -> Resu
         return Ok(false);
     }
     voucher::delete_all(cx, &mut order)?;
+    // Before feature level 4, the event texts are the only record of a manual refund.
     payment::archive_and_delete(cx, &order.sale_and_order_id(), order.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::buyer_units(namespace, &order.sale, &order.item_storage_name(), &order.user))?;
     cx.delete(&keys::order_of_user(namespace, &order.user, Generation::from_number(order.created_generation)))?;

@@ -36,6 +36,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     sale.sold_out_at = if stays_sold_out { old_sale.sold_out_at } else { 0 };
     // If the stored sale is open although it is sold out, an operator has reopened it. This command must not close it.
     let is_kept_open = sold_out::should_close(cx, &old_sale)?;
+    // Each item records the changes of its dates. `stored_version + 1` is the version that the sale is about to get.
     for new in &mut items {
         let old = stored_items.iter().find(|old| old.item.as_ref().is_some_and(|old| old.id == new.id));
         dates::set_date_change_fields(cx, old, new, stored_version + 1);
@@ -57,6 +58,7 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
         return Err(Refusal::version_mismatch(stored_version).into());
     }
     reconcile_stored_items(cx, &sale, stored_items, &items)?;
+    // Price classes cannot have the same seats if each has already sold them on its own.
     storage_names::reject_independently_sold_seats(&items)?;
     sale.version = stored_version + 1;
     for item in &items {
@@ -66,7 +68,8 @@ pub(super) fn put(cx: &mut Context, command: PutSale) -> Result<CommandOutcome<A
     if !is_kept_open && sold_out::should_close(cx, &sale)? {
         sale.sold_out_at = cx.now().as_millis();
     }
-    // Also schedules the sale's housekeeping trigger, which starts admission and later deletes old rows.
+    // Also schedules the sale's housekeeping trigger, which starts admission from the waiting room, and later deletes
+    // old rows.
     housekeeping::save_and_reschedule(cx, sale.clone())?;
     sale_answer(cx, &sale.id)
 }

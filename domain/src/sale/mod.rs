@@ -7,9 +7,12 @@
 //! A sale has *items*, each with a stock of *units*. An *order* takes units of one item, and gets a *voucher*, which is
 //! a code, for each of them. Items that are the price classes of one performance form a *show*.
 //!
-//! Start with `record` and `command`, and continue with `ordering`. `manage` creates, changes, opens and closes a sale,
-//! `terms` has its cancellation and refund conditions, and `dates` keeps an item's former dates for the tickets that
-//! were ordered under them.
+//! Start with `record` and `command`, and continue with `ordering`. Of the other modules:
+//!
+//! - `manage` creates, changes, opens and closes a sale, and `sold_out` closes it early.
+//! - `terms` has its cancellation and refund conditions.
+//! - `dates` keeps an item's former dates for the tickets that were ordered under them.
+//! - `housekeeping` admits the first users of the line at the opening, and later deletes old rows.
 
 mod availability;
 mod command;
@@ -46,6 +49,7 @@ pub use ordering::quote::{CancelQuote, quote_cancellation};
 pub use ordering::rejections::{REJECTIONS_PER_EVENT_MAX, RejectedOrder, is_reported_to_seller};
 pub use ordering::tally::{Tally, TallyOfItem};
 pub use ordering::transition::order_watch_id;
+// When a hold ends, a payment whose trigger no executor has received can still be withdrawn.
 pub use ordering::withdrawal::find_capture_trigger_to_withdraw;
 pub use read::{
     VoucherWithOrder, find_in_all_namespaces, get, item, item_stocks, list, order, orders, orders_in_review,

@@ -65,6 +65,7 @@ pub fn find_in_all_namespaces(
     if max == 0 {
         return Ok(sales);
     }
+    // A key begins with its table's byte, so this range is the whole table.
     rows.scan(&[keys::SALE], &[keys::SALE + 1], &mut |key, value| {
         match stored::decode::<Sale>("sale", value) {
             Ok(sale) if is_wanted(&sale) => sales.push((keys::namespace_of(key), sale.id)),
@@ -117,6 +118,7 @@ pub fn orders_in_review(rows: &dyn Read, namespace: &str, after: &str, max: usiz
     let mut order_ids = Vec::new();
     if max > 0 {
         rows.scan(&from, &to, &mut |key, _| {
+            // The two texts are the ids of the sale and of the order.
             order_ids.push(keys::two_texts_after_namespace(key));
             stored::continue_if(order_ids.len() < max)
         })?;

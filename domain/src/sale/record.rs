@@ -196,12 +196,12 @@ impl Item {
         (1..=now.as_millis()).contains(&self.starts_at)
     }
 
-    /// Returns whether its vouchers are tickets.
+    /// Returns whether its vouchers are tickets for a show or a seat.
     pub fn is_ticket(&self) -> bool {
         self.starts_at != 0 || !self.seats.is_empty() || !self.show.is_empty()
     }
 
-    /// Returns the name under which its seats and the units of its users are stored.
+    /// Returns the name in the keys of its seat rows, and of the rows that count each user's units.
     pub(super) fn storage_name(&self) -> Cow<'_, str> {
         storage_name(&self.id, &self.show, &self.original_storage_name)
     }
@@ -215,6 +215,7 @@ impl Item {
             gift_card: self.gift_card.clone(),
             gift_card_value_won: card_won,
             cancel_terms: self.cancel_terms.clone(),
+            // Set only after the show's dates have changed.
             latest_show_start: 0,
         };
         (terms != RefundTerms::default()).then_some(terms)
@@ -244,7 +245,7 @@ pub(super) fn storage_name<'a>(item: &'a str, show: &str, original_storage_name:
     }
 }
 
-/// The counters of an item.
+/// The counters of an item. The names without a noun, such as `refused` and `declined`, are those of the public API.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct ItemCounts {
     /// The units of complete orders.
@@ -274,13 +275,13 @@ pub struct ItemCounts {
     /// Orders whose payment has begun and has no result yet.
     #[prost(uint64, tag = "9")]
     pub paying: u64,
-    /// Orders that failed because of their payment.
+    /// Orders whose payment was declined.
     #[prost(uint64, tag = "10")]
     pub declined: u64,
     /// Orders that needed approval, and were rejected.
     #[prost(uint64, tag = "11")]
     pub rejected: u64,
-    /// Vouchers of which anything was used.
+    /// Vouchers that were used, fully or in part.
     #[prost(uint32, tag = "12")]
     pub used: u32,
     /// The sum that was spent of its gift cards.

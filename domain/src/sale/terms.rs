@@ -11,7 +11,7 @@ pub struct RefundTerms {
     /// The start of the show; 0: there is none.
     #[prost(uint64, tag = "1")]
     pub starts_at: u64,
-    /// The refund steps, earliest first; empty: always in full.
+    /// The tiers by which the refund falls as the show approaches, earliest first; empty: always in full.
     #[prost(message, repeated, tag = "2")]
     pub refund_steps: Vec<RefundStep>,
     /// Present for a gift card.
@@ -35,7 +35,7 @@ pub struct RefundStep {
     /// The step applies until the end of the day that is this many days before the show.
     #[prost(uint32, tag = "1")]
     pub days_before: u32,
-    /// The share of the price that is refunded.
+    /// The percentage of the price that is refunded.
     #[prost(uint32, tag = "2")]
     pub percent: u32,
 }
@@ -46,7 +46,7 @@ pub struct CancelTerms {
     /// A cancellation is free until the end of the n-th day after the order.
     #[prost(uint32, optional, tag = "1")]
     pub free_days: Option<u32>,
-    /// The minimum fee per unit after that.
+    /// The minimum fee per unit after the free period.
     #[prost(uint64, tag = "2")]
     pub fee_won: u64,
     /// After the free period, only the seller can cancel.

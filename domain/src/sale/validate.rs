@@ -36,6 +36,7 @@ const REJOINS_MAX: u32 = 10;
 pub(super) fn needs_level_4(sale: &Sale, items: &[Item]) -> bool {
     sale.close_when_sold_out
         || !sale.rejection_topic.is_empty()
+        // With `restrict_reads`, only users whom the waiting room has let in can read dates and seats.
         || sale.line.as_ref().is_some_and(|line| line.rejoin_max > 0 || line.restrict_reads)
         || items.iter().any(|item| !item.description.is_empty() || item.duration_ms > 0)
 }
@@ -105,7 +106,8 @@ fn check_item(sale: &Sale, item: &Item, earlier: &[Item]) -> Result<(), Refusal>
     Ok(())
 }
 
-/// `prefix` is the path of the item in the request.
+/// Validates the settings with which executors of `approval_topic` approve an item's orders. `prefix` is the path of
+/// the item in the request.
 fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let topic = &item.approval_topic;
@@ -125,8 +127,7 @@ fn check_approval(item: &Item, prefix: &str) -> Result<(), Refusal> {
     })
 }
 
-/// Checks the description and the duration against those of the `earlier` items of the same show. A show is one
-/// performance, with an item for each price class.
+/// Checks the description and the show's running time against those of the `earlier` items of the same show.
 fn check_description(item: &Item, earlier: &[Item], prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     require(text::fits_code_point_limit(&item.description, 1_000), &field("description"), || {
@@ -181,7 +182,7 @@ fn check_seats(item: &Item, field: &str) -> Result<(), Refusal> {
 }
 
 /// Validates an item's terms for refunds, cancellation and gift cards. A refund step is the percentage that is refunded
-/// until some days before the start. `prefix` is the path of the item in the request.
+/// until some days before the show starts. `prefix` is the path of the item in the request.
 fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     let field = |name: &str| format!("{prefix}{name}");
     let steps = &item.refund_steps;
@@ -197,6 +198,7 @@ fn check_terms(item: &Item, prefix: &str) -> Result<(), Refusal> {
     }
     if let Some(cancel) = &item.cancel_terms {
         require(item.gift_card.is_none(), &field("cancel_terms"), || "none for a gift card, which has its own".into())?;
+        // A cancellation costs no fee for this many days after the order.
         check_range(&field("cancel_terms.free_days"), cancel.free_days.unwrap_or_default(), 0..=365)?;
         require(cancel.fee_won <= item.price_won, &field("cancel_terms.fee_won"), || {
             format!("at most the price, {}, got {}", item.price_won, cancel.fee_won)

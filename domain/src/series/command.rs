@@ -94,14 +94,14 @@ pub struct Advance {
     /// The date to run, subject to the overlap policy, which decides what happens if the previous work has not ended.
     #[prost(message, optional, tag = "5")]
     pub date_to_run: Option<Date>,
-    /// True if `date_to_run` is a missed date that must run. It waits for the previous work, and later dates wait for
-    /// it.
+    /// True if `date_to_run` was missed (handled too long after its due time), but must still run. It waits for the
+    /// previous work, and later dates wait for it.
     #[prost(bool, tag = "6")]
     pub is_catch_up: bool,
     /// The next date; absent if there is none within ten years.
     #[prost(message, optional, tag = "7")]
     pub next: Option<Date>,
-    /// As in [`Put::calendar_change_count`].
+    /// As in [`PutSeries::calendar_change_count`].
     #[prost(uint64, tag = "8")]
     pub calendar_change_count: u64,
 }
@@ -109,7 +109,7 @@ pub struct Advance {
 /// Ends a pause.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Resume {
-    /// Whether the dates during the pause count as missed dates instead of being ignored.
+    /// Whether the series' policy for missed dates applies to the dates during the pause. Otherwise they are ignored.
     #[prost(bool, tag = "1")]
     pub catch_up: bool,
 }
@@ -119,7 +119,7 @@ pub struct Resume {
 pub struct Exclude {
     #[prost(message, required, tag = "1")]
     pub date: Date,
-    /// Includes the date again. Only its name is used then.
+    /// Includes the date again. Only its local time is used then.
     #[prost(bool, tag = "2")]
     pub undo: bool,
 }
@@ -137,7 +137,7 @@ pub struct MoveNextDate {
     /// The next date with its new timestamp.
     #[prost(message, required, tag = "3")]
     pub next: Date,
-    /// As in [`Put::calendar_change_count`].
+    /// As in [`PutSeries::calendar_change_count`].
     #[prost(uint64, tag = "4")]
     pub calendar_change_count: u64,
 }

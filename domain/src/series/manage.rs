@@ -1,7 +1,7 @@
-//! Puts, pauses, resumes, excludes dates from and deletes a series, and moves its next date.
+//! Creates or replaces (*puts*), pauses, resumes and deletes a series, excludes dates from it, and moves its next date.
 //!
 //! The leader calculates dates before it proposes, so a command checks that they still apply. A series' `version`
-//! counts the changes of its settings, and its `revision` every change that invalidates calculated dates.
+//! counts the changes of its settings, and its `dates_revision` every change that invalidates calculated dates.
 
 use scheduler::domain::DomainError;
 
@@ -108,7 +108,8 @@ pub(super) fn resume(cx: &mut Context, id: &str, resume: Resume) -> CommandResul
         return answer_unchanged(series);
     }
     if !resume.catch_up {
-        // Drop the dates that still wait to run. The buffered date waits for the previous date's work to end.
+        // Without `catch_up`, the dates during the pause are ignored. Also drop the earlier dates that still wait to
+        // run.
         for (date, reason) in [
             (series.date_awaiting_previous_work.take(), NotRunReason::Overlap),
             (series.due_date_of_previous_rule.take(), NotRunReason::Missed),

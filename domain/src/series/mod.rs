@@ -68,6 +68,7 @@ impl Business for SeriesBusiness {
 
     fn apply(cx: &mut Context, command: Command) -> Result<CommandOutcome<Answer>, DomainError> {
         let id = command.series.as_str();
+        // `Put` creates a series, or replaces its settings.
         match command.kind {
             Some(CommandKind::Put(put)) => manage::put(cx, id, *put),
             Some(CommandKind::Advance(dates)) => {

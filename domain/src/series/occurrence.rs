@@ -131,8 +131,8 @@ fn mark_handled(series: &mut Series, date: &Date) {
 fn start_work(cx: &mut Context, series: &mut Series, date: Date) -> Result<(), DomainError> {
     series.overlap_wait_started_at = 0;
     let mut work = work_schedule_command(cx.namespace(), series, &date);
-    // The work's id contains the local time, which can come a second time after a change of the zone. Make the id
-    // unique then.
+    // The work's id contains the local time, which can come a second time after a change of the zone. Any `Some` means
+    // that a trigger already has this id, so make the id unique.
     if cx.has_trigger_ended_or_is_dead(&work.id)?.is_some() {
         work.id = format!("{}~{}", work.id, cx.generation().number());
     }

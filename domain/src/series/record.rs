@@ -1,4 +1,6 @@
 //! The stored records of series. Fields keep their numbers and meanings. Timestamps are in milliseconds.
+//!
+//! The *name* of a date is its `local_time`. A *run* here is an occurrence whose work was scheduled.
 
 use bytes::Bytes;
 use scheduler::command::{Label, RetryPolicy};
@@ -38,18 +40,18 @@ pub struct Series {
     /// The id of its newest work.
     #[prost(string, tag = "11")]
     pub latest_work_trigger_id: String,
-    /// The date that waits for the latest work to end, under [`Overlap::BufferOne`].
+    /// The date that waits for the latest work to end, under [`OverlapPolicy::BufferOne`].
     #[prost(message, optional, tag = "12")]
     pub date_awaiting_previous_work: Option<Date>,
     /// The time since which a buffered or missed date waits for the latest work to end; 0: no date waits.
     #[prost(uint64, tag = "13")]
     pub overlap_wait_started_at: u64,
-    /// Missed dates that have run in a row under [`Missed::All`].
+    /// Missed dates that have run in a row under [`MissedDatePolicy::All`].
     #[prost(uint32, tag = "14")]
     pub catch_up_runs_in_a_row: u32,
-    /// The excluded dates, in order. They match by name; their timestamps only decide when they are forgotten. Since
-    /// feature level 3, a name without a time excludes a whole day. Its timestamp is the end of the day on which it
-    /// would run.
+    /// The excluded dates, sorted by timestamp. They match by name; their timestamps only decide when they are
+    /// forgotten. Since feature level 3, a name without a time excludes a whole day. Its timestamp is the end of that
+    /// day or, if a day off moves its occurrences, of the day to which they move.
     #[prost(message, repeated, tag = "15")]
     pub excluded_dates: Vec<Date>,
     /// The number of its dates by result.
@@ -61,7 +63,8 @@ pub struct Series {
     /// The time at which it ended, if it has.
     #[prost(uint64, tag = "18")]
     pub ended_at: u64,
-    /// The W3C trace context of the last Put that changed it, or empty. Its work carries it.
+    /// The W3C trace context of the last call that created the series or changed its settings, or empty. Its work
+    /// carries it.
     #[prost(string, tag = "19")]
     pub traceparent: String,
     /// Occurrences that the overlap policy has skipped since the last run. Since feature level 3.
@@ -141,7 +144,8 @@ pub struct Rule {
     /// The IANA name of the time zone; empty: UTC.
     #[prost(string, tag = "4")]
     pub zone: String,
-    /// The earliest local time; may be empty.
+    /// The local date and time before which nothing runs, such as `2027-01-06T14:00`; may be empty. Intervals are
+    /// counted from it, and it gives an `rrule` its time of day.
     #[prost(string, tag = "5")]
     pub start: String,
     /// What happens to a local time that daylight saving time skips or repeats: the number of the public
@@ -159,7 +163,7 @@ pub struct Rule {
 /// The days on which a series does not run.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DaysOff {
-    /// The ids of calendars, in order.
+    /// The ids of calendars, sorted by id.
     #[prost(string, repeated, tag = "1")]
     pub calendars: Vec<String>,
     /// A bit for each weekday. The lowest is Monday.
@@ -186,7 +190,7 @@ impl Rule {
     }
 }
 
-/// The policy for a date that is found late.
+/// The policy for a date that the leader handles too late, for example after an outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum MissedDatePolicy {
@@ -264,7 +268,7 @@ pub struct NotRunDate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub enum NotRunReason {
-    /// It was found too late.
+    /// The leader handled it too late, and the [`MissedDatePolicy`] skipped it.
     Missed = 0,
     /// The previous work had not ended.
     Overlap = 1,

@@ -1,6 +1,7 @@
 //! A manual run of a series. It follows the overlap policy and leaves the schedule as it is.
 //!
-//! Here, a *run* is an extra occurrence ([`Date`]).
+//! Here, a *run* is an extra occurrence ([`Date`]). The *overlap policy* decides what happens to it while the previous
+//! work has not ended: for example, it is skipped, or *buffered* to start afterwards.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;

@@ -18,7 +18,7 @@ pub fn work_schedule_command(namespace: &str, series: &Series, date: &Date) -> S
     labels.sort();
     Schedule {
         namespace: namespace.to_owned(),
-        // The name of a date is its local time, such as `2027-02-14T00:00`.
+        // The id ends with the local date and time, such as `2027-02-14T00:00`.
         id: format!("{WORK_ID_PREFIX}{{{}}}.{}", series.id, date.name),
         topic: template.topic,
         when: Some(When::At(date.at)),

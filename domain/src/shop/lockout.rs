@@ -20,7 +20,8 @@ use crate::notification::{Channel, Notice, NotificationKind};
 use super::record::{AttemptDecision, AttemptDecisionKind, CountedAttempt, Terminal};
 use super::terminal::{find, save};
 
-/// The delay of the alert. A code that is still being looked up may turn out to be valid.
+/// The delay of the alert about a lock. A code that is still being looked up may turn out to be valid, which lifts the
+/// lock and cancels the alert.
 const ALERT_AFTER: Delay = Delay::from_secs(15);
 
 /// Counts an attempt before its code is looked up.
@@ -48,7 +49,7 @@ pub struct ForgetAttempt {
     pub shop: String,
     #[prost(string, tag = "2")]
     pub terminal: String,
-    /// See [`AttemptDecision::attempt_number`].
+    /// The number that [`CountAttempt`] returned in [`AttemptDecision::attempt_number`].
     #[prost(uint64, tag = "3")]
     pub attempt_number: u64,
 }

@@ -28,7 +28,7 @@ pub struct Terminal {
     /// The id of the request that registered it: 16 bytes, or empty.
     #[prost(bytes = "bytes", tag = "6")]
     pub request_id: Bytes,
-    /// The attempts that count towards a lock, in order. They may include expired ones; see
+    /// The attempts that count towards a lock, oldest first. They may include expired ones; see
     /// [`Terminal::recent_failed_attempts`].
     #[prost(message, repeated, tag = "7")]
     pub counted_attempts: Vec<CountedAttempt>,
@@ -62,7 +62,7 @@ impl Terminal {
         Terminal { secret_hash: Bytes::new(), request_id: Bytes::new(), counted_attempts, ..self }
     }
 
-    /// Returns the number of attempts that count at `now`: at most [`FAILURES_MAX`].
+    /// Returns the number of attempts that count at `now`: at most [`LOCKOUT_FAILURE_COUNT`].
     pub fn recent_failed_attempts(&self, now: Timestamp) -> usize {
         match self.locked_until(now) {
             Some(_) => self.counted_attempts.len(),
@@ -100,7 +100,7 @@ impl Terminal {
 /// A counted attempt: a wrong secret, a code that matched no gift, or a code that is being looked up.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct CountedAttempt {
-    /// The generation of the command that counted it.
+    /// The id of the attempt: the generation of the command that counted it.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     /// The time of the attempt, in replicated time.
@@ -129,7 +129,8 @@ pub enum AttemptDecisionKind {
 pub struct AttemptDecision {
     #[prost(enumeration = "AttemptDecisionKind", tag = "1")]
     pub kind: i32,
-    /// The number of the counted attempt, to be removed if the code matches a gift.
+    /// The [`CountedAttempt::number`] of this attempt. An attempt counts as a failure in advance, and is removed if its
+    /// code matches a gift.
     #[prost(uint64, tag = "2")]
     pub attempt_number: u64,
     /// True if this was the last allowed attempt, so the terminal is now locked.

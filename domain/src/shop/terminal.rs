@@ -66,8 +66,8 @@ pub(crate) fn add_terminal(cx: &mut Context, command: AddTerminal) -> Result<Com
         shop.terminal_count += 1;
         cx.put(&shop_key, &shop)?;
     }
-    // Too many wrong secrets or codes lock a terminal. The remaining fields keep those failed attempts, so that
-    // registering again does not unlock it.
+    // Too many wrong secrets or codes lock a terminal. The fields that are taken from `existing` record those failed
+    // attempts, so that registering again does not unlock it.
     let terminal = Terminal {
         shop: command.shop,
         id: command.terminal,

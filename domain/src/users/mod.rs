@@ -4,7 +4,8 @@
 //! The gifts of an erased user can be in any partition. They are overwritten in two *passes* over all partitions: one
 //! at once, and one an hour later.
 //!
-//! A row maps a keyed hash of the login to the user's id, and erasure deletes that row.
+//! A *login* is the name with which a user signs in. A row maps its keyed hash to the user's id, and erasure deletes
+//! that row.
 
 mod command;
 mod record;

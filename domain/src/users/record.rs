@@ -9,10 +9,10 @@ pub struct User {
     /// `u_`, then 32 hexadecimal digits. The first three are its hash slot.
     #[prost(string, tag = "1")]
     pub id: String,
-    /// The keyed hash of the login.
+    /// The keyed hash of the login name.
     #[prost(bytes = "bytes", tag = "2")]
     pub login_hash: Bytes,
-    /// Without a password, only a service can open sessions for the user.
+    /// Without a password, the user cannot log in: only a caller with an API key can open sessions for the user.
     #[prost(message, optional, tag = "3")]
     pub password: Option<PasswordHash>,
     /// The time of the sign-up.
@@ -54,7 +54,7 @@ pub struct PasswordHash {
     pub passes: u32,
 }
 
-/// A session.
+/// A user's login session.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Session {
     /// The SHA-256 of its token.

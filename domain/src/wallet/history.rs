@@ -1,7 +1,7 @@
 //! Lists the *movements* of a wallet, which are the changes of its balance, the newest first.
 //!
 //! From feature level 3 on, each has a row in [`keys::WALLET_HISTORY`], in order. Earlier ones have only their rows in
-//! [`keys::WALLET_MOVEMENT`], which are keyed by id, so the list sorts them when it reaches them.
+//! [`keys::WALLET_IDEMPOTENCY_RECORD`], which are keyed by id, so the list sorts them when it reaches them.
 
 use std::fmt;
 use std::ops::ControlFlow;

@@ -171,6 +171,7 @@ fn update_balance(cx: &mut Context, wallet: &mut Wallet, movement: &Movement) ->
     }
     wallet.recent_movements.push(movement.clone());
     if cx.has_feature_level_3() {
+        // The command's generation is unique in the partition, and orders the history.
         cx.put(&keys::wallet_history(cx.namespace(), &wallet.user, cx.generation().number()), movement)?;
     }
     cx.put(&keys::wallet(cx.namespace(), &wallet.user), wallet)
@@ -205,7 +206,7 @@ pub fn for_each_debit_and_refund(
         result = stored::decode("movement", value).map(|movement: Movement| {
             if matches!(movement.kind(), MovementKind::Debit | MovementKind::Refund) {
                 let (user, name) = keys::two_texts_after_namespace(key);
-                // `name` is "KIND REFUND_NUMBER ID", as `movement_key` writes it.
+                // `name` is "KIND REFUND_NUMBER ID", as `idempotency_record_key` writes it.
                 let id = name.splitn(3, ' ').nth(2).unwrap_or_default().to_owned();
                 visit(keys::namespace_of(key), user, id, movement);
             }

@@ -24,7 +24,7 @@ pub enum MovementKind {
     Debit = 2,
     /// A debit is refunded.
     Refund = 3,
-    /// An operator takes money out to correct a charge. Needs feature level 3.
+    /// An operator takes money out to correct a top-up. Needs feature level 3.
     Correction = 4,
     /// An operator pays money out to the user. Needs feature level 3.
     Payout = 5,

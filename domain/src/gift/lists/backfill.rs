@@ -27,7 +27,7 @@ pub struct IndexBackfillBusiness;
 /// Brings the partition's next gifts up to feature level 4, and answers whether all gifts are done. For each gift, it:
 ///
 /// - indexes the phone numbers of Kakao messenger accounts, and the recipient's id;
-/// - clears the mark "undelivered" if the recipient has received the gift's URL;
+/// - clears the flag "undelivered" if the recipient has received the gift's URL;
 /// - removes the erased people and former recipients that earlier levels left.
 #[derive(Clone, Copy, Debug)]
 pub struct Level4CleanupBusiness;

@@ -23,7 +23,6 @@ pub(super) struct PassProgress {
 }
 
 pub(super) fn read_progress(rows: &dyn Read, key: &[u8]) -> Result<PassProgress, StoreError> {
-    // "gift backfill" names the row in the error if it is corrupt.
     Ok(stored::read(rows, "gift backfill", key)?.unwrap_or_default())
 }
 

@@ -2,9 +2,9 @@
 //! has the numbers of accounts of the Kakao messenger, and the recipient's id.
 //!
 //! Each such number or id is a search *term*. A gift has an empty row for each of its terms, so every change of its
-//! people must go through [`change_parties_and_reindex`]. Until the [backfill](super::backfill) has finished in a
-//! partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page token stays
-//! valid.
+//! people must go through [`change_parties_and_reindex`]. Until the [backfill](super::backfill) has indexed the older
+//! gifts of a partition, queries read all gifts. Either way they return gifts in the order of their ids, so a page
+//! token stays valid.
 
 use scheduler::domain::DomainError;
 use scheduler::store::{Read, StoreError};

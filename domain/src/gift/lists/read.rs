@@ -64,8 +64,8 @@ pub fn list(rows: &dyn Read, namespace: &str, after: &str, max: usize) -> Result
     Ok(gifts)
 }
 
-/// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before` is 0, they were created
-/// before the command with that generation.
+/// Returns at most `max` of a sender's gifts in this partition, newest first. Unless `before_generation` is 0, they
+/// were created before the command with that generation.
 pub fn list_by_sender(
     rows: &dyn Read,
     namespace: &str,

@@ -75,6 +75,7 @@ fn days_with_gifts(rows: &dyn Read, namespace: &str, period: &Range<u64>) -> Res
     if period.is_empty() {
         return Ok(Some(days));
     }
+    // With an empty gift id, a key sorts before all keys of its day.
     let end = keys::gift_day_index(namespace, day_of(period.end - 1).saturating_add(1), "");
     let mut from = keys::gift_day_index(namespace, day_of(period.start), "");
     while days.len() <= MERGED_DAYS_MAX {

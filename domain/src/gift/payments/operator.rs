@@ -39,7 +39,8 @@ pub(crate) fn answer_if_duplicate(
     Ok(request.find_original(cx, id, &gift.recent_requests)?.map(|original| original.replayed_outcome(gift)))
 }
 
-/// Records an operator's decision and removes the gift from the review list. The caller applies its effect.
+/// Records an operator's decision, whose effect the caller applies. It also removes the gift from the review list,
+/// unless the gift's secret URL was lost in a restore from backup.
 pub(crate) fn record_decision(
     cx: &mut Context,
     id: &str,

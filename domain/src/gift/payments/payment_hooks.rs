@@ -16,6 +16,7 @@ pub(crate) struct GiftPaymentHooks;
 impl payment::PaymentHooks for GiftPaymentHooks {
     type Record = Gift;
 
+    /// The provider accepts refunds until `refundable_until`; 0 means without a limit.
     fn handle_paid(&self, cx: &mut Context, payment: &mut Payment, refundable_until: u64) -> Result<Gift, DomainError> {
         reserve::handle_paid(cx, payment, refundable_until)
     }

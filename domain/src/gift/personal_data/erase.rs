@@ -39,6 +39,7 @@ pub(crate) fn erase(cx: &mut Context, command: &Erase) -> Result<bool, DomainErr
         return Err(Refusal::invalid("gifts", format!("at most {ERASE_GIFTS_MAX}")).into());
     }
     for expected in &command.gifts {
+        // `get` only reads. `find`, below, loads the gift for a change.
         if get(cx, cx.namespace(), &expected.id)?.is_none_or(|gift| gift.version != expected.version) {
             return Ok(false);
         }

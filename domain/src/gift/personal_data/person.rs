@@ -70,7 +70,7 @@ impl PersonIdentifier {
                 received.into_iter().map(|(gift_id, gift)| (gift_id, gift.filter(has_other_sender))).collect()
             }
             PersonIdentifier::RecipientId(id) => list_by_recipient(rows, namespace, id, after, GIFTS_PER_SEARCH)?,
-            // Support's search by phone number is the same query.
+            // Customer support finds gifts by phone number with the same query.
             PersonIdentifier::Phone(phone) => list_by_phone(rows, namespace, phone, after, GIFTS_PER_SEARCH)?,
             PersonIdentifier::Email(_) | PersonIdentifier::Kakao(..) => {
                 // These addresses have no index, so every gift is read. The person may be its recipient (`true`) or its

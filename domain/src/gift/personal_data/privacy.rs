@@ -25,7 +25,7 @@ pub struct PrivacyCommand {
 /// The action of a [`PrivacyCommand`].
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum PrivacyAction {
-    /// Sets the days that ended gifts are kept; 0: forever. Partition 0 stores it.
+    /// Sets the days that ended gifts are kept, or 0 for forever. Partition 0 stores it.
     #[prost(uint32, tag = "1")]
     SetRetention(u32),
     /// Deletes ended gifts. If it is incomplete, the same command continues the work.

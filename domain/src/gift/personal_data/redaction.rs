@@ -24,6 +24,7 @@ impl Gift {
     /// Returns whether the sender is erased and no longer needed. Before the gift is sent, its message needs them.
     /// While a refund is open, an operator may have to reach them.
     fn can_overwrite_sender(&self) -> bool {
+        // A gift counts as held by its recipient only while it is neither used nor expired.
         self.sender_erased && (self.state().is_held_by_recipient() || self.has_ended())
     }
 

@@ -20,8 +20,8 @@ use crate::gift::lists::{phone_index, time_index};
 use crate::gift::{Gift, get, watch_id};
 use crate::{notification, payment};
 
-/// The shortest and the longest retention. Even the shortest outlasts the last notifications and provider checks of a
-/// gift.
+/// The shortest and the longest retention. Even the shortest outlasts a gift's last notifications, and the last status
+/// queries to its providers.
 pub const RETENTION_DAYS_RANGE: RangeInclusive<u32> = 7..=36_500;
 /// The most gifts that one command deletes. Each has up to 12 rows and 32 notifications, besides its idempotency
 /// records.
@@ -30,7 +30,8 @@ pub const DELETE_GIFTS_MAX: usize = 20;
 const IDEMPOTENCY_RECORDS_MAX: usize = 100;
 const DAY_MS: u64 = 86_400_000;
 
-/// Deletes those of the listed gifts that are past the retention, and whose payment is settled.
+/// Deletes those of the listed gifts that are past the retention, and whose payment is settled: no money is owed, and
+/// the provider is no longer asked about it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct DeleteGifts {
     /// The retention that partition 0 had when the leader proposed this.
@@ -67,6 +68,7 @@ pub fn retention_days(rows: &dyn Read, namespace: &str) -> Result<u32, StoreErro
 
 /// Returns every namespace that has a retention, with its days. `rows` are those of partition 0.
 pub fn retention_days_by_namespace(rows: &dyn Read) -> Result<Vec<(String, u32)>, StoreError> {
+    // One page from the start, without a limit, is the whole table.
     Ok(stored::scan_table_page(rows, "gift retention", keys::GIFT_RETENTION, None, usize::MAX)?.0)
 }
 
@@ -182,6 +184,7 @@ fn delete_rows(cx: &mut Context, gift: &Gift, pre_transfer_link_hash: &[u8]) -> 
         cx.drop_dead_letter(&gift.send_trigger_id)?;
         cx.abort_trigger(&gift.send_trigger_id)?;
     }
+    // Before feature level 4, the texts of the gift's events are the only record of a manual refund.
     payment::archive_and_delete(cx, &gift.id, gift.events.iter().map(|event| event.what.as_str()))?;
     cx.delete(&keys::gift_with_unknown_payment(namespace, &gift.id))?;
     cx.delete(&keys::gift_sender_index(

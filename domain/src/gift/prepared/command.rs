@@ -34,8 +34,10 @@ pub struct BeginFirstTurn {
     /// The version of the gift from which the caller builds the message.
     #[prost(uint64, tag = "2")]
     pub expected_version: u64,
+    /// The gift's expiry, if it is sent now.
     #[prost(uint64, tag = "3")]
     pub expires_at: u64,
+    /// The times of the gift's reminders, if it is sent now.
     #[prost(uint64, repeated, tag = "4")]
     pub remind_at: Vec<u64>,
     /// The first channels of the gift, if the executor has no provider for them. Ignored below feature level 4.

@@ -41,7 +41,8 @@ use crate::base::refusal::Refusal;
 
 /// The most gifts in one list of a [`Command`].
 pub const BATCH_GIFTS_MAX: usize = 100;
-/// The most triggers that settling a gift schedules: its timer, its delivery check, a notification and an event.
+/// The most triggers that settling a gift schedules: its reminder or expiry, its delivery check, a notification and an
+/// event.
 pub(crate) const SETTLE_TRIGGERS_MAX: usize = 4;
 
 /// The business of prepared gifts.

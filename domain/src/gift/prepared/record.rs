@@ -32,7 +32,7 @@ pub struct PreparedGift {
     pub expires_at: u64,
     #[prost(uint64, repeated, tag = "8")]
     pub remind_at: Vec<u64>,
-    /// The report that a provider accepted the message.
+    /// The log entry that recorded that a provider accepted the message.
     #[prost(message, optional, tag = "9")]
     pub sent_entry: Option<LogEntryRef>,
     /// The provider's id of the accepted message.

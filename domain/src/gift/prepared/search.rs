@@ -22,7 +22,8 @@ pub struct UnsettledGift {
 }
 
 impl Gift {
-    /// Returns whether the gift waits for its send time, was not marked by a restore from backup, and needs no review.
+    /// Returns whether the gift is paid and waits for its send time, needs no review, and cannot have been sent by the
+    /// lost cluster (`restored_while_due_at` is 0 unless a restore found it due and unsent).
     pub(super) fn can_be_prepared(&self, now: Timestamp) -> bool {
         self.state() == State::Reserved
             && now.as_millis() < self.send_at
@@ -72,7 +73,7 @@ pub fn gifts_to_prepare(
 }
 
 /// Returns at most `max` gifts that wait to be settled, in the order in which they were sent. Each comes with its
-/// version, which is at least `from_version`.
+/// version, the generation of the command that reported it as sent, which is at least `from_version`.
 pub fn list_unsettled(rows: &dyn Read, from_version: u64, max: usize) -> Result<Vec<(u64, UnsettledGift)>, StoreError> {
     let mut gifts = Vec::new();
     rows.scan(&keys::unsettled_gift(from_version), &[keys::UNSETTLED_GIFT + 1], &mut |key, value| {

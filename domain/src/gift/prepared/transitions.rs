@@ -40,7 +40,8 @@ pub(super) fn prepare(cx: &mut Context, Prepare { gift_id: gift, secrets }: Prep
     cx.put(&keys::prepared_gift(cx.namespace(), &gift.id), &row)
 }
 
-/// Begins the first turn, and returns the new row. Returns `None` if the gift cannot get its turn in this way.
+/// Begins the first turn, and returns the changed small row. Returns `None` if the gift is not prepared, has changed,
+/// is not due, has had a turn already, or if the command's times are invalid.
 pub(super) fn begin_first_turn(cx: &mut Context, command: BeginFirstTurn) -> Result<Option<PreparedGift>, DomainError> {
     let Some(mut row) = load_prepared_row(cx, &command.gift_id)? else { return Ok(None) };
     let is_ready = row.first_turn_start.is_none()

@@ -1,8 +1,9 @@
 //! Decides whether a gift's link (its secret URL) has reached the *holder*, who is its current recipient. A link that
 //! has arrived once stays arrived, whatever becomes of later messages.
 //!
-//! An acceptance or a provider's delivery report proves the arrival. A visit to the gift's page is not recorded,
-//! because scanners and previews fetch links too. Instead, every message that has not failed may have been opened.
+//! The arrival is proven when the holder accepts the gift, or a provider reports the delivery. A visit to the gift's
+//! page is not recorded, because scanners and previews fetch links too. Instead, the holder is assumed to be able to
+//! open every message that has not failed.
 
 use scheduler::domain::DomainError;
 
@@ -25,7 +26,8 @@ pub(crate) fn mark_link_arrived(cx: &Context, gift: &mut Gift) {
 
 /// Returns whether the current holder is known to have the link. Always false below feature level 4.
 pub(crate) fn holder_provably_has_link(cx: &Context, gift: &Gift) -> bool {
-    // Earlier releases recorded only the acceptance. A later holder inherits that state without accepting.
+    // Earlier releases recorded only the state `Accepted`. A holder after the first (number 1) inherits that state
+    // without accepting.
     let has_accepted = || {
         gift.state() == State::Accepted
             && (gift.holder_number == 1 || events_of_current_holder(gift).any(|event| event.what == ACCEPTED_EVENT))
@@ -51,7 +53,8 @@ fn count_unfailed_messages(cx: &Context, gift: &Gift) -> Result<usize, DomainErr
         return Ok(0);
     }
     let original = gift.accepted_attempt_with_current_link();
-    // The gift's own message, as opposed to the later notifications.
+    // The gift's own message, as opposed to the later notifications. The channel `Unspecified` means that there was
+    // none, because the sender forwards the link.
     let has_original =
         original.is_some_and(|original| original.channel() != Channel::Unspecified && original.error.is_empty());
     let notifications = notification::list(cx, cx.namespace(), &gift.id)?.into_iter().filter(|notification| {

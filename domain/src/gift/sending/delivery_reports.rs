@@ -60,8 +60,9 @@ fn after_link_notification(cx: &mut Context, id: &str, notification: &Notificati
     }
 }
 
-/// Applies a provider's delivery report for a gift that was sent. `provider_id` is the provider's id of the message. A
-/// report that changes nothing counts as replayed.
+/// Applies a provider's delivery report, which arrives as a [`ResolveSend`], to a gift that was sent. Here `Sent` means
+/// delivered, and `NotSent` undelivered. `provider_id` is the provider's id of the message. A report that changes
+/// nothing counts as replayed.
 pub(crate) fn apply_report(
     cx: &mut Context,
     gift: Gift,

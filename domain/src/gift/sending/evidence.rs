@@ -2,7 +2,7 @@
 //!
 //! - **A late report on an e-mail.** A mail relay cannot be asked whether it has a message, so an executor that resumes
 //!   another's attempt never sends an e-mail. Only the executor that began the attempt can have sent it. Its report is
-//!   therefore true however late it comes. It is identified by the nonce of its turn.
+//!   therefore true however late it comes. It is identified by the nonce with which the executor requested its turn.
 //! - **The use of the link**, the gift's secret URL. A recipient who accepts or transfers the gift must have received
 //!   it.
 
@@ -17,7 +17,7 @@ use crate::gift::{
 };
 use crate::notification::Channel;
 
-/// Applies an executor's report on the e-mail of its own turn.
+/// Applies an executor's report on the e-mail of its own turn. A report that changes nothing counts as replayed.
 pub(super) fn apply_mail_report(
     cx: &mut Context,
     mut gift: Gift,
@@ -51,6 +51,7 @@ fn discard_unsent_attempt(cx: &mut Context, gift: &mut Gift) -> Result<(), Domai
         let round = sending.retry_round;
         gift.trouble.clear();
         change_state(cx, gift, State::Sending, "not sent, it is tried again")?;
+        // The gift still needs manual review if a restore from a backup has lost its link.
         end_review_unless_link_lost(cx, gift)?;
         schedule_send(cx, gift, cx.now(), round)?;
     }

@@ -47,9 +47,10 @@ pub(super) fn mark_sent(
     save(cx, gift)
 }
 
-/// Schedules what follows the sending of a gift: its first reminder or its expiry, the delivery check and the sender's
-/// notification.
+/// Schedules what follows the sending of a gift: its first reminder or its expiry, the check with the provider that the
+/// message has arrived, and the sender's notification.
 pub(crate) fn schedule_after_sending(cx: &mut Context, gift: &mut Gift) -> Result<(), DomainError> {
+    // A gift whose link was lost in a restore from a backup needs manual review even after it is sent.
     end_review_unless_link_lost(cx, gift)?;
     // 0 is the index of the first reminder.
     timers::schedule_reminder_or_expiry(cx, gift, 0)?;
@@ -93,6 +94,7 @@ pub(super) fn fail_and_refund(cx: &mut Context, gift: &mut Gift, reason: &str) -
     change_state(cx, gift, State::Failed, reason)?;
     count_send_outcome(cx, State::Failed)?;
     if let Some(secrets) = &gift.secrets {
+        // The gift's link and code no longer find it.
         secrets::remove_from_indexes(cx, secrets)?;
     }
     end_review_unless_link_lost(cx, gift)?;

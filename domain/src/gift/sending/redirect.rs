@@ -39,6 +39,8 @@ pub(crate) fn edit_recipient(cx: &mut Context, gift: &mut Gift, command: Edit) -
         return Err(Refusal::invalid("recipient", "alone: the gift was sent, only where it goes can be changed").into());
     }
     if gift.transferred && !command.expected_sender_id.is_empty() {
+        // The sender makes this request, but the recipient has passed the gift on. The rejection reports the current
+        // state and the target state, which are the same for an edit.
         return Err(Refusal::too_late(state, state, "by its sender until it was passed on").into());
     }
     // The link has arrived, or its message has neither failed nor stayed unconfirmed for a day.
@@ -68,6 +70,7 @@ pub(crate) fn correct_phone(
     // As in an edit, the other addresses are removed: they may be the stranger's, and KakaoTalk would be tried first.
     let recipient = Party { phone, name: gift.recipient().name.clone(), ..gift.recipient().without_personal_data() };
     if gift.state() == State::Reserved {
+        // The gift is paid but not sent yet, so it keeps its link.
         redaction::replace_and_erase_former_recipient(cx, gift, recipient)?;
         add_history_event(cx, gift, arrival::CORRECTED_EVENT);
         return Ok(());

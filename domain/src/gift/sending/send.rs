@@ -110,7 +110,7 @@ pub(crate) fn begin_send(
     // A turn is *resumed* if an earlier turn began an attempt on this channel, and its result is unknown.
     let resumed = attempt.is_some();
     if !resumed {
-        // The validity starts now, however long the earlier rounds took.
+        // The gift's validity period starts now, however long the earlier rounds took.
         check_expiry_and_reminders(cx, command.expires_at, &command.remind_at)?;
         gift.expires_at = command.expires_at;
         gift.remind_at = command.remind_at;
@@ -129,6 +129,7 @@ pub(crate) fn begin_send(
     let number = sending.turn_count;
     gift.send_progress = Some(sending);
     save(cx, &mut gift)?;
+    // `over` and `later` would mean that there is nothing to send, at all or in this round.
     let turn = SendTurn { channel: channel.into(), resumed, begun_at, over: false, gift: None, number, later: false };
     Ok(CommandOutcome::applied((gift, turn)))
 }
@@ -327,6 +328,7 @@ pub(crate) fn record_send_unknown(cx: &mut Context, command: SendUnknown) -> Res
 /// Handles a send trigger that became a dead letter because its executors kept crashing.
 pub(crate) fn handle_dead_letter(cx: &mut Context, id: &str) -> Result<(), DomainError> {
     let mut gift = find(cx, id)?;
+    // After a restore, the lost cluster may have sent the gift, and a refund would invalidate its recipient's link.
     if crate::gift::restored::request_review_if_possibly_sent(cx, &gift)? {
         return Ok(());
     }

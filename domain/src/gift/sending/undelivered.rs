@@ -4,6 +4,8 @@
 //! The money would be stuck until the gift expires, so the gift is marked for manual review. The mark is cleared when
 //! the link is delivered after all, is accepted, or is redirected to another address. A gift is never marked if it has
 //! *arrived*: an acceptance or a provider's delivery report proves that its holder has the link.
+//!
+//! A *lost* link is a different problem: a restore from a backup has made it unusable.
 
 use scheduler::domain::DomainError;
 

@@ -9,8 +9,7 @@ use crate::base::keys;
 use crate::base::refusal::Refusal;
 use crate::gift::{Gift, prepared};
 
-/// Returns a gift that the command may change. A prepared gift is first *settled*: turned back into an ordinary gift
-/// with one row.
+/// Returns a gift that the command may change. A prepared gift is first turned back into an ordinary gift with one row.
 pub(crate) fn load(cx: &mut Context, id: &str) -> Result<Option<Gift>, DomainError> {
     let mut stored_gift = cx.get("gift", &keys::gift(cx.namespace(), id))?;
     if let Some(gift) = &mut stored_gift {

@@ -1,5 +1,5 @@
 //! The operations that most commands about a gift share: load it, index its secret URL and code, request a manual
-//! review, and save it.
+//! review, and save it. `seller_events` reports its changes to the seller, in the topic of its product.
 
 pub(crate) mod load;
 pub(crate) mod review;

@@ -1,4 +1,4 @@
-//! Reports the changes of a gift to the seller, with events in the topic of its product.
+//! Reports the changes of a gift to the seller. Each event is a trigger in the topic that the gift's product names.
 
 use scheduler::domain::DomainError;
 
@@ -21,6 +21,7 @@ struct GiftJson<'a> {
     price_won: u64,
     send_at: String,
     transferred: bool,
+    /// The shop that redeemed the gift.
     shop: &'a str,
     /// A string, as ProtoJSON writes 64-bit integers.
     version: String,
@@ -33,7 +34,6 @@ pub(super) fn schedule_change_event(cx: &mut Context, gift: &Gift) -> Result<(),
     if topic.is_empty() {
         return Ok(());
     }
-    // "gift" names the row in a decoding error.
     let before: Gift = cx.get("gift", &keys::gift(cx.namespace(), &gift.id))?.unwrap_or_default();
     let Some(name) = event_name(&before, gift) else { return Ok(()) };
     let payload = event::encode_json(&GiftJson {

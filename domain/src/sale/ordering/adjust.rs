@@ -1,4 +1,6 @@
-//! An operator's changes to a complete order: refunding a chosen amount, and extending vouchers.
+//! An operator's changes to a complete order: refunding a chosen amount, and extending the validity of vouchers.
+//!
+//! A *gift card* is a voucher with a balance. The second argument of `Refusal::invalid` is the expected value.
 
 use scheduler::domain::DomainError;
 use scheduler::time::{Delay, Timestamp};

@@ -36,6 +36,7 @@ pub(crate) fn schedule_request(
         topic: &item.approval_topic,
         due: cx.now(),
         local_time: None,
+        // `None`: the JSON has no event name.
         payload: seller_events::encode_order_json(order, None)?,
         class: Class::Normal,
         // Up to 100 attempts, with short pauses of 0.5 to 30 s, because a user waits. The end of the order aborts the

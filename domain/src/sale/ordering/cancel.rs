@@ -55,7 +55,7 @@ pub(crate) fn revoke_and_refund(cx: &mut Context, order: &mut Order, quote: &Can
         if cx.has_feature_level_3() {
             voucher.refunded_won += won;
         }
-        // A unit of which anything was used cannot be sold again, and counts toward its user's limit.
+        // A unit whose voucher was used, even in part, cannot be sold again, and still counts toward its user's limit.
         if !cx.has_feature_level_3() || !voucher.is_used() {
             freed_units.push(unit);
         }

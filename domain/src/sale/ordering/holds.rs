@@ -29,7 +29,8 @@ pub(crate) fn begin_and_schedule_expiry(cx: &mut Context, order: &mut Order, ite
     seller_events::schedule(cx, order, &item.topic, OrderChange::NewState)
 }
 
-/// Occupies the order's seats, and adds it to the index of holds by deadline. The rows of that index have no value.
+/// Occupies the order's seats, and adds it to the index of holds by deadline ([`keys::unpaid_order`]). The rows of that
+/// index have no value. An order leaves the index when its payment begins, or its hold ends.
 pub(crate) fn occupy_seats_and_index_hold(cx: &mut Context, order: &Order) -> Result<(), DomainError> {
     seats::write_seat_rows(cx, order)?;
     cx.put_raw(&index_key(cx.namespace(), order), &[])
@@ -84,6 +85,7 @@ pub(crate) fn end_order_and_free_units(
     new_state: OrderState,
     description: &str,
 ) -> Result<(), DomainError> {
+    // The range has the indexes of the units within the order: all of them.
     transition::release_units(cx, order, 0..order.units as usize)?;
     change_state(cx, order, new_state, description)?;
     // The order may have extended the time of its user's place in the waiting line.

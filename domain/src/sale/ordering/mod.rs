@@ -11,8 +11,8 @@
 //! share.
 //!
 //! `adjust` has an operator's refunds and extensions, and `quote` calculates the refund of a cancellation. `tally`
-//! counts the orders that the leader answered without a log entry. `withdrawal` finds the payment that a leader tries
-//! to stop when an order's time to pay ends.
+//! counts the order requests that the leader answered without a log entry. `withdrawal` finds the payment that a leader
+//! tries to stop when an order's time to pay ends.
 //!
 //! `approval` has the orders that the seller's executor approves or rejects. `seller_events` reports an order's changes
 //! to the seller, and `rejections` reports the orders that the leader rejected.

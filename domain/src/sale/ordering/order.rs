@@ -86,6 +86,7 @@ pub fn evaluate_order(
     if sale.line.is_some() && !is_from_operator {
         place = stored::read::<Place>(rows, "place", &keys::place_in_line(namespace, &order.sale, &order.user))?;
         let state = place.as_ref().map_or(PlaceState::Unspecified, |place| place.state_at(now));
+        // Only an `Active` place lets its user order.
         if state != PlaceState::Active {
             return reject(line::not_admitted_error(state));
         }
@@ -225,6 +226,8 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         OrderEvaluation::Duplicate(order) => return Ok(duplicate_answer(*order)),
         OrderEvaluation::Rejected(refusal) => return Err((*refusal).into()),
     };
+    // `codes` are the new voucher codes, one for each unit. `given_by` names the operator who gives the order away, or
+    // is empty.
     let PlaceOrder { sale, id, item: item_id, user, units, codes, seats, given_by } = command;
     let has_price = item.price_won > 0 && given_by.is_empty();
     let awaits_approval = !item.approval_topic.is_empty() && given_by.is_empty();
@@ -239,6 +242,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
             cx.put(&key, &ItemCounts { held_units: other.held_units - 1, ..other })?;
         }
     }
+    // `pending` counts orders, not units.
     if is_pending {
         counts.held_units += units;
         counts.pending += 1;
@@ -263,6 +267,7 @@ pub(crate) fn place_order(cx: &mut Context, command: PlaceOrder) -> Result<Comma
         expires_at: if is_pending { now.after(hold_duration).as_millis() } else { 0 },
         placed_at: now.as_millis(),
         log_index: cx.log_index(),
+        // Its sequence number among the orders of its item.
         number: counts.orders_placed,
         created_generation: cx.generation().number(),
         item: item_id,

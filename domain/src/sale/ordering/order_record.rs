@@ -11,7 +11,7 @@ use crate::base::subject;
 use crate::sale::record::storage_name;
 use crate::sale::terms::RefundTerms;
 
-/// The number of uses that a voucher holds itself. Older ones are archived.
+/// The most uses that a voucher holds itself. Older ones are archived in rows of their own.
 pub(crate) const INLINE_USES_MAX: usize = 32;
 /// The most events that an order keeps. The first is never dropped.
 pub(crate) const EVENTS_MAX: usize = 32;
@@ -103,7 +103,7 @@ pub struct Order {
     /// Whether it needs manual review.
     #[prost(bool, tag = "17")]
     pub attention: bool,
-    /// Recent requests that changed it, to recognize duplicates. Each item starts with the kind and the request id.
+    /// Recent requests that changed it, to recognize duplicates. Each starts with the command kind and the request id.
     #[prost(bytes = "bytes", repeated, tag = "18")]
     pub recent_requests: Vec<Bytes>,
     /// Its seats, in the order of its vouchers.
@@ -130,8 +130,8 @@ pub struct Order {
     /// The trigger that asks for its approval; empty: none.
     #[prost(string, tag = "26")]
     pub approval_trigger_id: String,
-    /// A copy of its item's `original_storage_name`: the storage name that the item keeps if it
-    /// had orders before it joined its show.
+    /// A copy of its item's field: the [name in row keys](Self::item_storage_name) that the item keeps if it had orders
+    /// before it joined its show; empty: none.
     #[prost(string, tag = "27")]
     pub original_storage_name: String,
 }
@@ -194,8 +194,8 @@ impl Order {
         matches!(self.state(), OrderState::Completed | OrderState::Cancelled | OrderState::Refunded)
     }
 
-    /// Returns the state at `now`. An order that is not being paid fails at the end of its hold, even if its trigger
-    /// has not run yet.
+    /// Returns the state at `now`. An order that is not being paid fails at the end of its hold, even if the trigger
+    /// that expires it has not run yet.
     pub fn state_at(&self, now: Timestamp) -> OrderState {
         let is_hold_over =
             self.state() == OrderState::Pending && self.paying_since == 0 && now.as_millis() >= self.expires_at;
@@ -226,7 +226,7 @@ pub struct Voucher {
     /// The sum that was refunded for it. Recorded from feature level 3 on.
     #[prost(uint64, tag = "7")]
     pub refunded_won: u64,
-    /// The number of uses that precede `uses` and have rows of their own.
+    /// The number of uses that precede `newest_uses` and have rows of their own.
     #[prost(uint32, tag = "8")]
     pub archived_use_count: u32,
     /// The expiry that an operator has set; 0: none.

@@ -18,6 +18,7 @@ use crate::sale::vouchers::voucher;
 /// Schedules the call to the provider that captures the money. From now on the order cannot expire: only the payment's
 /// result ends it.
 pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<Answer>, DomainError> {
+    // `codes` are the codes for the order's vouchers.
     let PayOrder { sale, order: id, payment, codes } = command;
     let authorization = payment.ok_or_else(|| Refusal::invalid("payment", "present"))?;
     let mut order = transition::find_order(cx, &sale, &id)?;
@@ -68,7 +69,7 @@ pub(crate) fn pay(cx: &mut Context, command: PayOrder) -> Result<CommandOutcome<
     payment::begin(cx, &payment_id, authorization, order.price_won)?;
     holds::remove_from_deadline_index(cx, &order)?;
     order.paying_since = now.as_millis();
-    // With `paying_since` set, the reservation of the seats no longer expires.
+    // Now that the payment has a start time, the rewritten rows reserve the seats without an expiry.
     seats::write_seat_rows(cx, &order)?;
     transition::update_item_counts(cx, &order, |counts| counts.paying += 1)?;
     add_history_event(cx, &mut order, "the payment begins");

@@ -86,6 +86,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
         cx.delete(&keys::payment(cx.namespace(), id))?;
         order.paying_since = 0;
         add_history_event(cx, &mut order, "the provider was not reached");
+        // If the hold has ended meanwhile, the order now counts as failed.
         match order.state_at(cx.now()) {
             OrderState::Failed => {
                 holds::end_order_and_free_units(cx, &mut order, OrderState::Failed, "not paid in time")?
@@ -115,7 +116,7 @@ impl payment::PaymentHooks for OrderPaymentHooks {
 
     fn request_review(&self, cx: &mut Context, id: &str, reason: &str) -> Result<(), DomainError> {
         let mut order = find_by_payment(cx, id)?;
-        // `attention` marks an order for manual review. Alert the operators once, with the notice that gifts use.
+        // Alert the operators only once. The notice was made for gifts, so its field `gift` holds the payment's id.
         if !order.attention && cx.has_feature_level_5() {
             let notice = Notice {
                 gift: id.to_owned(),

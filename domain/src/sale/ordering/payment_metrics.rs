@@ -39,7 +39,7 @@ pub(crate) fn record_outcome(
     if outcome == Outcome::Unknown {
         return cx.put_raw(&unknown_key, &order.paying_since.to_be_bytes());
     }
-    // The provider is queried only about a payment that has been UNKNOWN.
+    // The provider is queried only about a payment that has been UNKNOWN, so no other one is in the index.
     if payment.status_query_count > 0 {
         cx.delete(&unknown_key)?;
     }

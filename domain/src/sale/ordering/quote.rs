@@ -15,7 +15,8 @@ use crate::sale::terms::RefundTerms;
 pub struct CancelQuote {
     /// The units to be cancelled, counted from 0, each with its refund. Empty if nothing is left to do.
     pub unit_refunds: Vec<(usize, u64)>,
-    /// The sum that the seller keeps, without what was spent of gift cards or refunded before.
+    /// The sum that the seller keeps as a fee. It excludes amounts that were spent from gift cards, or refunded
+    /// earlier.
     pub fee_won: u64,
 }
 
@@ -61,9 +62,11 @@ fn quote_completed(
     feature_level: u32,
 ) -> Result<CancelQuote, Refusal> {
     let unit_price_won = order.price_won / u64::from(order.units);
-    // An operator may have refunded a part of the price already.
+    // An operator may have refunded a part of the price already. `refund_won` is the sum of all refunds so far.
     let mut refundable_won = order.price_won - order.refund_won;
     let terms = order.refund_terms.clone().unwrap_or_default();
+    // Moving a show to an earlier date must not reduce a refund, so the terms use the latest start that it has had.
+    // Earlier feature levels ignore that start, which 0 expresses.
     let terms = if feature_level >= LEVEL_0_4 {
         terms.with_latest_show_start()
     } else {

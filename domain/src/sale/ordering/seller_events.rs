@@ -1,4 +1,5 @@
-//! Reports the changes of an order to the seller, with events in the item's topic.
+//! Reports the changes of an order to the seller. Each *event* is a trigger with a JSON payload, in the topic that the
+//! order's item names.
 
 use scheduler::domain::DomainError;
 

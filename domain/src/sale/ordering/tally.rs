@@ -52,8 +52,7 @@ pub struct TallyOfItem {
 
 pub(crate) fn add_to_counts(cx: &mut Context, command: Tally) -> Result<CommandOutcome<Answer>, DomainError> {
     let Tally { sale, term, number, items, rejections: listed_rejections, closed_as_sold_out } = command;
-    // The id of the last tally is stored among the items' counters, under an empty item id. The first argument of `get`
-    // only names the row in errors.
+    // The id of the last tally is stored among the items' counters, under an empty item id.
     let last_tally_key = keys::item_counts(cx.namespace(), &sale, "");
     let last_tally = cx.get::<TallyId>("tallied", &last_tally_key)?.unwrap_or_default();
     let this_tally = TallyId { term, number };

@@ -20,7 +20,6 @@ pub(crate) fn find_order(cx: &Context, sale: &str, id: &str) -> Result<Order, Do
 
 /// Returns the order's item.
 pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> {
-    // The first argument of `get` names the row in the error if it is damaged.
     let item = cx.get("item", &keys::item_of_sale(cx.namespace(), &order.sale, &order.item))?;
     item.ok_or_else(|| DomainError::Halt(format!("the item of order {:?} is not there", order.id)))
 }
@@ -29,7 +28,8 @@ pub(crate) fn item_of(cx: &Context, order: &Order) -> Result<Item, DomainError> 
 pub(crate) fn save(cx: &mut Context, order: &mut Order) -> Result<(), DomainError> {
     order.version = cx.generation().number();
     // An order takes its dates from its item when it is read. Leave out those that must not be stored: a field that
-    // nodes below feature level 4 lack, and new dates that the seller may still correct.
+    // nodes below feature level 4 lack, and new dates that the seller may still correct. `row` is `None` if the order
+    // has no such provisional dates.
     dates::clear_latest_start_below_level_4(cx, order);
     let row = dates::row_without_provisional_dates(cx, &item_of(cx, order)?, order)?;
     cx.put(&keys::order(cx.namespace(), &order.sale, &order.id), row.as_ref().unwrap_or(order))?;
@@ -67,7 +67,6 @@ pub(crate) fn change_state(
         );
     }
     update_item_counts(cx, order, |counts| {
-        // `pending`, `failed` and `cancelled` count orders, not units.
         counts.pending -= u64::from(from == OrderState::Pending);
         match to {
             OrderState::Completed => {

@@ -13,7 +13,8 @@ use crate::base::triggers::{self, Purpose};
 use crate::payment::{self, Outcome, Payment, SettlePayment};
 
 /// Returns the withdrawal to pass to the dispatcher before the internal trigger `trigger_id` is completed. There is one
-/// if the trigger ends the hold of an order whose payment still waits for the result of its first capture call.
+/// if the trigger ends the hold of an order whose payment still waits for the result of its first *confirmation*, the
+/// call to the provider that captures the money.
 pub fn find_capture_trigger_to_withdraw(
     rows: &dyn Read,
     namespace: &str,
@@ -23,6 +24,7 @@ pub fn find_capture_trigger_to_withdraw(
     else {
         return Ok(None);
     };
+    // The subject is the order, and its payment is stored under the same id.
     let Some(payment) = payment::get(rows, namespace, &parsed_id.subject)?.filter(Payment::awaits_first_confirmation)
     else {
         return Ok(None);
@@ -30,6 +32,7 @@ pub fn find_capture_trigger_to_withdraw(
     let Some(confirm_trigger) = read::get_trigger(rows, namespace, &payment.confirm_or_query_trigger_id)? else {
         return Ok(None);
     };
+    // `NotReached` reports that the provider was never called.
     let settle = SettlePayment { payment: payment.id, outcome: Outcome::NotReached.into(), ..SettlePayment::default() };
     let business = stored::encode_command(SettlePayment::COMMAND_FIELD_NUMBER, &settle).into();
     Ok(Some(Withdrawal {

@@ -83,7 +83,8 @@ pub(crate) fn check_free(
     for name in &order.seats {
         match stored::read::<Seat>(rows, "seat", &keys::seat(namespace, &order.sale, &item.storage_name(), name))? {
             Some(seat) if seat.is_free(now) => {
-                // The row names no item if that had no show. The storage name is then the item's id.
+                // The row names no item if the order's item belonged to no show. The storage name is then the item's
+                // id.
                 taken_over.push(if seat.item.is_empty() { item.storage_name().into_owned() } else { seat.item });
             }
             Some(_) => taken.push(name.as_str()),

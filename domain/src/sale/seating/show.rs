@@ -19,7 +19,7 @@ pub(crate) fn check_price_classes(items: &[Item], seats_max: u32) -> Result<(), 
         if show.is_empty() || items[..first_index].iter().any(|other| other.show == *show) {
             continue;
         }
-        // The distinct blocks of the show, each with the index of its item.
+        // The distinct seat blocks of the show (rows of equal length in one section), each with the index of its item.
         let mut blocks: Vec<(&SeatBlock, usize)> = Vec::new();
         for (index, item) in items.iter().enumerate().filter(|(_, item)| item.show == *show) {
             let same_as_first = || format!("the same as for {:?}: both belong to the show {show:?}", first.id);

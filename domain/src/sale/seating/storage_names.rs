@@ -2,7 +2,8 @@
 //!
 //! The keys of seats and of users' unit counts contain a name ([`Item::storage_name`]), normally that of the show or
 //! else of the item. One command cannot move all those rows, so an item that joins a show keeps its old name. Price
-//! classes with the same seats use that name too, and the user limit counts the units under all names of the show.
+//! classes with the same seats use that name too, and the purchase limit per user counts the units under all names of
+//! the show.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! Replaces the code of a voucher, and passes a voucher to another user.
 //!
-//! The order still belongs to its buyer, with its payment, and still counts toward the buyer's limit. Another holder
-//! finds it through a row in the index of that user's orders.
+//! A voucher's *holder* is the user who has it now. The order still belongs to its buyer, with its payment, and still
+//! counts toward the buyer's limit. Another holder finds the order through a row in the index of that user's orders.
 
 use scheduler::domain::DomainError;
 use scheduler::lane::Generation;

@@ -1,8 +1,8 @@
 //! The history of a voucher's uses, which are numbered from 1. A *return* undoes a use, and names it by its request id
 //! or its number.
 //!
-//! The voucher holds its newest uses. From feature level 3 on, older ones move to rows of their own, so that every
-//! request id stays known.
+//! The voucher holds its newest uses. From feature level 3 on, older ones are *archived*: they move to rows of their
+//! own, so that every request id stays known.
 
 use bytes::Bytes;
 use scheduler::domain::DomainError;
@@ -21,18 +21,18 @@ pub(crate) enum KnownRequest {
     ReturnedEarly(u64),
 }
 
-/// The row of a request id that the voucher itself does not hold.
+/// The row of a request id that is not among the voucher's newest uses: that of an archived use, or of an early return.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct RequestIdRow {
     /// The number of its use; 0: there is none.
     #[prost(uint32, tag = "1")]
     use_number: u32,
-    /// Without a use: the time of its return.
+    /// If `use_number` is 0, the time of the return that arrived before its use.
     #[prost(uint64, tag = "2")]
     returned_at: u64,
 }
 
-/// Returns at most `max` uses with their numbers, the newest first. They precede the use `before`, unless that is 0.
+/// Returns at most `max` uses with their numbers, the newest first. Their numbers are below `before`, unless that is 0.
 pub fn list_voucher_uses(
     rows: &dyn Read,
     namespace: &str,
@@ -61,7 +61,6 @@ pub(crate) fn get(
 ) -> Result<Option<VoucherUse>, StoreError> {
     match inline_index(found, number) {
         Some(index) => Ok(found.voucher().uses.get(index).cloned()),
-        // "use" names the row in the error if it cannot be decoded.
         None => stored::read(rows, "use", &use_key(namespace, found, number)),
     }
 }

@@ -1,5 +1,5 @@
-//! Issues and redeems vouchers, and undoes their uses. A voucher is used once, except that a gift card is spent in
-//! parts.
+//! Issues and redeems vouchers, and undoes their uses. A voucher is used once, except that a *gift card*, a voucher
+//! with a `value_won` above 0, is spent in parts.
 //!
 //! To *return* a use is to undo it. The return names the use by its request id or its number.
 
@@ -34,8 +34,8 @@ pub(crate) fn issue(
     expires_at: u64,
 ) -> Result<Vec<Voucher>, DomainError> {
     if codes.len() != order.units as usize {
-        // The item has become free since the server checked the order, so the server generated no codes. A collision
-        // error makes it try again.
+        // The item's price has become 0 since the server checked the order, so the server generated no codes. A
+        // collision error makes it try again.
         return Err(Refusal::secret_collision("code").into());
     }
     for (unit, code) in (0..).zip(&codes) {
@@ -231,6 +231,7 @@ fn load_shop_allowance(
     caller: Option<&ShopApiKey>,
 ) -> Result<ShopCallAllowance, DomainError> {
     let code = found.voucher().code.as_ref().map(|code| &code.hash[..]).unwrap_or_default();
+    // The counts are stored among the rows of the voucher's request ids, with `name` in place of an id.
     ShopCallAllowance::load(cx, code, caller, |name| uses::request_id_key(cx.namespace(), found, name))
 }
 
@@ -294,6 +295,7 @@ struct CountedUsage {
 }
 
 fn counted_usage(voucher: &Voucher) -> CountedUsage {
+    // Uses below feature level 3 were not counted. They are added with the voucher's next use or return.
     if voucher.are_uses_in_item_counts {
         CountedUsage { used: voucher.is_used().into(), spent_won: voucher.spent_won }
     } else {

@@ -1,8 +1,9 @@
 //! The queue numbers of *leavers*: users who left a waiting line before they were admitted. *Admission*, which gives
 //! the next numbers an offer to enter the sale, skips them.
 //!
-//! Each queue has a bitmap, stored in blocks. A bit is cleared when admission passes it or its user joins again, and an
-//! empty block has no row. While [`Queue::leavers_to_skip`] is 0, admission reads nothing.
+//! A line has a priority queue and a normal queue. Each has a bitmap, stored in blocks. A bit is cleared when admission
+//! passes it or its user joins again, and an empty block has no row. While [`Queue::leavers_to_skip`] is 0, admission
+//! reads nothing.
 
 use scheduler::domain::DomainError;
 

@@ -26,8 +26,8 @@ use crate::sale::ordering::order_record::Order;
 use crate::sale::record::{Sale, State};
 use crate::sale::timer;
 
-/// The time between two *sweeps*, which expire old offers. An unused offer expires at the second sweep after it was
-/// made, so it lasts for one to two intervals.
+/// The time between two `ExpireOffers` commands. An unused offer expires at the second one after it was made, so it
+/// lasts for one to two intervals.
 const OFFER_EXPIRY_INTERVAL_MS: u64 = 20_000;
 
 /// The state of a line for one user.
@@ -59,6 +59,7 @@ impl LineStatus {
             .place
             .as_ref()
             .filter(|place| command.created_generation == 0 || command.created_generation == place.created_generation);
+        // `state()` is the stored state. `state_at` also counts an expiry whose trigger has not run yet.
         let state = place.map_or(PlaceState::Unspecified, |place| place.state_at(now));
         match (command.action(), place) {
             (_, Some(_)) if self.is_due_to_rejoin(now) => Ok(true),
@@ -210,8 +211,8 @@ pub(crate) fn apply(cx: &mut Context, command: &MoveInLine) -> Result<CommandOut
     Ok(CommandOutcome::applied(LineStatus { sale, line, place: Some(place) }.into_answer()))
 }
 
-/// Makes a new place. A user whose former number has not been passed yet gets it back: other users' positions still
-/// count it, so they lose nothing, and leaving and joining uses up no numbers.
+/// Makes a new place. A user gets the former number back if the offers have not reached it yet: other users' positions
+/// still count it, so they lose nothing, and leaving and joining uses up no numbers.
 fn join(
     cx: &mut Context,
     command: &MoveInLine,
@@ -341,7 +342,7 @@ fn admit_and_save(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Res
 }
 
 /// Makes as many offers as there is room for, first to the priority queue. Returns true if it stopped early at the
-/// limit of work for one command; the next change of the line, or the next sweep, then continues.
+/// limit of work for one command; the next change of the line, or the next `ExpireOffers`, then continues.
 fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result<bool, DomainError> {
     let mut room = line.free_capacity(line_settings(sale).active_max);
     for (priority, queue) in [(true, &mut line.priority), (false, &mut line.normal)] {
@@ -353,13 +354,13 @@ fn make_offers(cx: &mut Context, sale: &Sale, line: &mut LineCounters) -> Result
     Ok(false)
 }
 
-/// Admits users after the sale has opened or its settings have changed.
+/// Makes offers after the sale has opened or its settings have changed.
 pub(crate) fn admit_waiting(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = read_counters(cx, cx.namespace(), &sale.id)?;
     if line.waiting_count() > 0 { admit_and_save(cx, sale, &mut line) } else { Ok(()) }
 }
 
-/// Expires old offers, if a sweep is due.
+/// Expires old offers, if that is due. `offer_expiry_at` is 0 while no expiry is scheduled.
 pub(crate) fn expire_offers(cx: &mut Context, sale: &Sale) -> Result<(), DomainError> {
     let mut line = read_counters(cx, cx.namespace(), &sale.id)?;
     if !(1..=cx.now().as_millis()).contains(&line.offer_expiry_at) {

@@ -40,7 +40,7 @@ pub struct LineSettings {
     /// The most times that a place whose active time is up goes to the end of the line.
     #[prost(uint32, tag = "6")]
     pub rejoin_max: u32,
-    /// Whether users need an ACTIVE place to read dates and seats.
+    /// Whether users need an ACTIVE place to list the sale's shows and seats.
     #[prost(bool, tag = "7")]
     pub restrict_reads: bool,
 }
@@ -117,7 +117,7 @@ pub struct Queue {
 }
 
 impl Queue {
-    /// Returns the number of users whose turn has not come.
+    /// Returns the number of users who still wait for an offer.
     pub fn waiting_count(&self) -> u64 {
         self.last_number - self.last_offered_or_skipped - self.leavers_to_skip
     }
@@ -151,7 +151,7 @@ impl Queue {
 }
 
 impl LineCounters {
-    /// Returns the number of users whose turn has not come.
+    /// Returns the number of users who still wait for an offer.
     pub fn waiting_count(&self) -> u64 {
         self.priority.waiting_count() + self.normal.waiting_count()
     }
@@ -314,7 +314,7 @@ pub struct Place {
     /// The generation of the command that created the place. A later place of the user has a higher one.
     #[prost(uint64, tag = "5")]
     pub created_generation: u64,
-    /// The end of an ACTIVE place.
+    /// The time at which an ACTIVE place expires, in Unix milliseconds.
     #[prost(uint64, tag = "6")]
     pub ends_at: u64,
     /// Whether an order has extended the place, which only the first does. From feature level 3 on, a failed or
