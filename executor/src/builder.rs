@@ -183,7 +183,8 @@ impl Builder {
         self
     }
 
-    /// Calls `observer` with the result of each handler's report. It runs in the executor's task, and must not block.
+    /// Calls `observer` with the server's final answer to each outcome that a handler has reported. It runs in the
+    /// executor's task, and must not block.
     pub fn observe(mut self, observer: impl Fn(&Settled) + Send + Sync + 'static) -> Self {
         self.observers.on_settled = Some(Arc::new(observer));
         self

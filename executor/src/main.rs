@@ -63,8 +63,8 @@ async fn main() -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Returns whether an error is caused by a wrong argument. A service is not restarted after such an error. So errors
-/// about files and ports do not count, because these can become available later.
+/// Returns whether an error is caused by a wrong argument. The service manager does not restart the executor after such
+/// an error. So errors of the options that name files and ports do not count, because these can become available later.
 fn is_usage_error(error: &anyhow::Error) -> bool {
     let is_permanent = |error: &executor::Error| !["gift", "header", "metrics", "sign_key_file"].contains(&error.field);
     error.is::<client::Error>() || error.downcast_ref::<executor::Error>().is_some_and(is_permanent)
@@ -112,7 +112,8 @@ async fn run_executor(args: Args) -> anyhow::Result<ExitCode> {
     let builder = builder.observe_trouble(move |trouble| trouble_flag.store(trouble.is_some(), Ordering::Relaxed));
     let executor = builder.build()?;
     tracing::info!(name = executor.name(), topics = ?executor.topics(), address, "executor starts");
-    // The future would request a shutdown. It never resolves, so that is left to signals.
+    // The second argument is a future that requests a shutdown. This one never resolves, so only signals stop the
+    // executor.
     let summary = reloader.run(executor, std::future::pending()).await;
     tracing::info!(?summary, "executor ends");
     // The exit code reports work that is `left` for redelivery, and an executor that never connected to any of the

@@ -2,7 +2,8 @@
 //!
 //! A *report* is the protocol's form of an outcome. It has more kinds of retry than the public enum `Outcome`, in which
 //! a new variant would break users' code. So a method such as `Delivery::snooze` returns a plain retry, and records its
-//! real kind in `ReportExtras`. When the handler returns, the retry is recognized by its delay and its text.
+//! real kind in `ReportExtras`. When the handler returns, the retry is recognized by its delay and its text. A *snooze*
+//! is a retry that uses no attempt.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -20,9 +21,11 @@ pub(crate) const RETRY_AFTER_MAX: Duration = Duration::from_secs(24 * 3_600);
 pub(crate) const SNOOZE_MIN: Duration = Duration::from_millis(1);
 /// The reason in the report of work that a shutdown has interrupted.
 pub(crate) const INTERRUPTED_REASON: &str = "interrupted by the shutdown of its executor";
-/// The largest result. A larger one could push its message over the server's size limit, which ends the stream.
+/// The largest [`Outcome::Result`]. A larger one could push its message over the server's size limit, which ends the
+/// stream.
 const RESULT_BYTES_MAX: usize = 24 << 10;
-/// The largest output that the server accepts.
+/// The largest output that the server accepts. An output is data that a handler leaves with its completed trigger, for
+/// example for the triggers that depend on it.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 64 << 10;
 /// The number of retries of one delivery whose kinds are remembered.
 const REMEMBERED_RETRIES_MAX: usize = 16;

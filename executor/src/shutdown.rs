@@ -1,5 +1,6 @@
-//! Decides how long a shutdown may take. It waits for the running handlers, and then for the server's results of their
-//! reported outcomes. The optional *timeout* is the executor's drain timeout.
+//! Decides how long a shutdown may take. It waits for the running handlers, and then for the *results*: the server's
+//! responses to their reported outcomes. The optional *timeout* is the executor's drain timeout, after which the
+//! handlers are interrupted.
 
 use std::time::Duration;
 

@@ -13,8 +13,8 @@ use crate::providers::message::{Language, Message, SendOutcome};
 /// The length limit of a message's body.
 const TEXT_CHARS_MAX: usize = 2_000;
 
-/// The handler of `operator.alert`. After an unknown outcome it sends again, because a duplicate alert is better than a
-/// lost one.
+/// The handler of the topic `operator.alert`. After an unknown outcome it sends again, because a duplicate alert is
+/// better than a lost one.
 #[derive(Clone)]
 pub struct SendAlert(Messenger);
 
@@ -23,7 +23,7 @@ struct Alert {
     text: String,
 }
 
-/// The handler of `notify.slack`. It delivers at least once, like [`SendAlert`].
+/// The handler of the topic `notify.slack`. It delivers at least once, like [`SendAlert`].
 #[derive(Clone)]
 pub(super) struct SendToSlackChannel(pub(super) Messengers);
 

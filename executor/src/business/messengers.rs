@@ -23,7 +23,8 @@ use crate::providers::slack::Slack;
 const HEALTHY_AFTER_SUCCESS: Duration = Duration::from_secs(60);
 /// The safety margin before a provider forgets an idempotency key. A call takes time, and clocks differ.
 const KEY_EXPIRY_MARGIN: Duration = Duration::from_secs(180);
-/// A rate limit reduces a provider's concurrency to the messages of two seconds, but not below this.
+/// With a rate limit, a provider's concurrency is at most the number of messages allowed in two seconds. The rate limit
+/// never reduces it below this value.
 const CONCURRENCY_MIN: usize = 16;
 /// The limit of named channels for operators.
 pub(super) const NAMED_CHANNELS_MAX: usize = 30;
@@ -153,7 +154,8 @@ impl Messengers {
         self.by_channel.get(&channel)
     }
 
-    /// Returns how many messages keep the providers of these channels busy, or `None` if they have none.
+    /// Returns the number of concurrent messages that keeps the providers of these channels busy, or `None` if no
+    /// provider sends on them.
     pub(super) fn default_concurrency(&self, channels: &[Channel]) -> Option<usize> {
         channels
             .iter()
@@ -196,7 +198,7 @@ impl Messenger {
         }
     }
 
-    /// Sends a message. `on_handover` is called just before the provider can accept it.
+    /// Sends a message. `on_handover` is called just before the point from which the provider may have accepted it.
     pub(super) async fn send(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let _permit = match self.postponing_limiter.as_deref().map(PostponingLimiter::acquire_or_postpone).transpose() {
             Ok(permit) => permit,
@@ -283,7 +285,8 @@ impl Messenger {
         self.provider.search(search).await
     }
 
-    /// Returns the delivery status of an accepted message. Such lookups are batched, so `rate_per_s` does not apply.
+    /// Returns the delivery status of an accepted message. `provider_id` is the provider's id of the message. Such
+    /// lookups are batched, so `rate_per_s` does not apply.
     pub(super) async fn delivery_status(&self, provider_id: &str) -> DeliveryStatus {
         self.provider.delivery_status(provider_id).await
     }

@@ -28,9 +28,11 @@
 //! Set them up in code with [`Services`], or from a file with [`config::Config`] (`bosingak-executor --gift FILE`).
 
 mod alert;
+// Keeps the calls to a hung provider from occupying all handlers of a pool.
 mod bulkhead;
 pub mod config;
 mod gift;
+// Stops a message handler during a shutdown, at a point where it knows whether its message was sent.
 mod interruption;
 mod messengers;
 mod notify;
@@ -118,7 +120,7 @@ impl Services {
     ///
     /// Each topic gets a [pool](Builder::pool) that is large enough for its provider's default limits. If
     /// [`Builder::concurrency`] was called before, each topic runs that many jobs at once instead, and in `gift.send`
-    /// each provider does. A later call only lowers the limit of each topic.
+    /// each provider does. Calling [`Builder::concurrency`] afterwards can only lower the limit of each topic.
     pub fn register<T: AsRef<str>>(&self, builder: Builder, topics: impl IntoIterator<Item = T>) -> Builder {
         let concurrency = builder.explicit_concurrency();
         let topics: Vec<T> = topics.into_iter().collect();

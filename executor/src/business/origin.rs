@@ -9,7 +9,7 @@ use crate::delivery::Delivery;
 use crate::outcome::Outcome;
 
 /// The id prefixes of the businesses' triggers. `bosingak.series.` and `bosingak.debounce.` are missing on purpose:
-/// the server generates those ids, but a caller chooses the topic and the payload.
+/// the server generates those ids, but a caller chooses the topic and the payload. The brace opens the id's `{tag}`.
 const BUSINESS_ID_PREFIXES: [&str; 4] = ["bosingak.gift.{", "bosingak.order.{", "bosingak.sale.{", "bosingak.shop.{"];
 
 const SNOOZE_MIN: Duration = Duration::from_secs(1);

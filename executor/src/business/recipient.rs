@@ -1,4 +1,5 @@
-//! Selects the address, the language and the time zone for the recipient of a message.
+//! Selects the address, the language and the time zone for the recipient of a message, from that person's contact
+//! details, a [`Party`].
 
 use jiff::tz::TimeZone;
 use proto::gift::v1::{Channel, Party};

@@ -19,8 +19,8 @@ const BACKOFF: Backoff =
     Backoff { initial: Duration::from_millis(20), max: Duration::from_millis(400), multiplier_percent: 200 };
 /// A stream that has received no welcome after this time is closed.
 const WELCOME_WAIT_MAX: Duration = timeouts::DISCONNECT_DETECTION_MAX;
-/// The failed tries after which an advertised address that used to work counts as unreachable. They outlast an
-/// election.
+/// The number of failed tries after which an advertised address that used to work counts as unreachable. Together,
+/// these tries take longer than an election.
 const FAILURES_BEFORE_FALLBACK: u32 = 9;
 
 /// The connection of one partition.
@@ -237,7 +237,7 @@ impl LeaderConnection {
         matches!(self.state, ConnectionState::Dialing { welcome_deadline, .. } if welcome_deadline <= now)
     }
 
-    /// Returns the time of the next timer.
+    /// Returns when the next try is due, or when the wait for the welcome times out.
     pub fn wake_at(&self) -> Option<Duration> {
         match &self.state {
             ConnectionState::Down { retry_at } => self.leader.as_ref().map(|_| *retry_at),

@@ -1,8 +1,9 @@
 //! The flow control of one stream.
 //!
 //! Each stream has an equal part of the executor's `max_in_flight`, its *base credit*. A busy stream can get further
-//! credit as a *loan*: see the module `credit_loans`. Without loans and deliveries that wait to run alone, the base
-//! credit has three parts:
+//! credit as a *loan*: see the module `credit_loans`. *Unused* credit has been granted to the server, and *withheld*
+//! credit has not been granted again yet. If there is no loan, and no delivery waits to run alone, the base credit has
+//! three parts:
 //!
 //! ```text
 //! base credit = held deliveries + unused credit + withheld credit
@@ -32,7 +33,7 @@ pub(super) struct CreditWindow {
     waiting_to_run_alone: u32,
     /// Credit that the server has not used yet, including `unsent_changes`.
     unused_credit: u32,
-    /// The changes that go out with the next flush.
+    /// The changes for the next `Credit` message to the server.
     unsent_changes: Credit,
     /// The time of the last delivery, or of the grant that followed it.
     last_active_at: Duration,
@@ -49,8 +50,8 @@ impl CreditWindow {
         CreditWindow { base_credit, max_in_flight, ..CreditWindow::default() }
     }
 
-    /// Accounts for the leases that the server adopted in its first message, the welcome. Only `unfinished` of them
-    /// still need their credit.
+    /// Accounts for the leases that the server adopted in its first message, the welcome. `unfinished` counts those
+    /// among them that still need their credit.
     pub fn on_welcome(&mut self, now: Duration, adopted: usize, unfinished: usize) {
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         self.unused_credit = self.max_in_flight.saturating_sub(count(adopted));

@@ -230,7 +230,7 @@ impl HeldWork {
         }
     }
 
-    /// Records that a new stream has adopted a lease.
+    /// Records that the leader has adopted a lease, which the executor reported when it opened a new stream.
     pub fn on_adopted(&mut self, id: WorkId) {
         if let Some(work) = self.by_id.get_mut(&id) {
             work.lease.forget_pending_extension();

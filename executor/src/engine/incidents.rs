@@ -13,13 +13,13 @@ pub(crate) enum Incident {
     Failed { error: String, is_permanent: bool },
     /// The handler asked to get the work again later without using an attempt: it snoozed, or was throttled.
     Postponed { reason: String },
-    /// The server does not accept the handler's output yet.
+    /// The server does not accept the handler's output yet, because its upgrade is unfinished.
     OutputNotYetAccepted { error: String },
     /// A shutdown stopped the handler.
     Interrupted,
     /// The server took the lease away from a running handler.
     LeaseLost,
-    /// An aborted handler did not end in time.
+    /// An aborted handler did not end in time, so the engine has stopped waiting for it.
     Abandoned,
 }
 
@@ -42,6 +42,7 @@ impl Engine {
     pub(super) fn record_incident_of_report(&mut self, delivery: &Arc<Delivery>, report: &delivery_outcome::Outcome) {
         use delivery_outcome::Outcome as Report;
         match report {
+            // A release returns the job to the server, and is not a failure.
             Report::Success(_) | Report::Release(_) => {}
             Report::Retry(failure) | Report::Fail(failure) => {
                 let is_permanent = matches!(report, Report::Fail(_));

@@ -65,6 +65,9 @@ pub(super) fn length(delivery: &Delivery) -> Duration {
 }
 
 impl Lease {
+    /// Starts tracking a delivery that has just arrived. The handler gets the length of the lease, or
+    /// `settings.extend_up_to` if that is longer. Without that setting, `renews_to_max_run_time` gives it the topic's
+    /// maximum run time, which is the upper limit in every case.
     pub fn new(now: Duration, delivery: &Delivery, settings: &Settings, renews_to_max_run_time: bool) -> Self {
         let length = length(delivery);
         let max_run_time = delivery.max_run_time.and_then(|time| Duration::try_from(time).ok());

@@ -25,7 +25,7 @@ pub(super) struct Outbox {
     /// The sequence number for each trigger id and generation.
     sequence_by_trigger: HashMap<(String, u64), u64>,
     unsent: BTreeSet<u64>,
-    /// The reports that got a transient error, by the end of their backoff.
+    /// The reports that got a transient error, each as the end of its backoff and its sequence number.
     backing_off: BTreeSet<(Duration, u64)>,
     /// The sequence numbers of the reports that are releases.
     releases: BTreeMap<ShardPosition, u64>,

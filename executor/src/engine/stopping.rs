@@ -22,7 +22,8 @@ pub(super) struct StoppingHandlers {
     /// The delivery of each handler, and the time at which the handler is abandoned.
     handlers: HashMap<WorkId, (Arc<Delivery>, Duration)>,
     deadlines: BTreeSet<(Duration, WorkId)>,
-    /// The number of handlers for each trigger id. The generation is ignored, because a requeue changes it.
+    /// The number of handlers for each trigger id. The generation is ignored, because requeueing a dead letter changes
+    /// it.
     count_by_trigger: HashMap<String, usize>,
 }
 
@@ -63,8 +64,8 @@ impl StoppingHandlers {
 
 impl Engine {
     /// Makes the engine wait for [`Engine::stopped`] after each [`Action::Abort`], for at most 10 s. Meanwhile the
-    /// handler counts towards the concurrency limit, and its trigger does not start again. By default an aborted
-    /// handler has ended at once.
+    /// handler counts towards the concurrency limit, and its trigger does not start again. By default, the engine
+    /// assumes that an aborted handler ends at once.
     #[must_use]
     pub fn with_confirmed_aborts(self) -> Self {
         Engine { confirms_aborts: true, ..self }
@@ -88,7 +89,8 @@ impl Engine {
     /// Records that a handler has ended after its [`Action::Abort`]. See [`Engine::with_confirmed_aborts`].
     pub fn stopped(&mut self, now: Duration, work: WorkId) {
         if self.stopping_handlers.remove(work).is_some() {
-            // Only interrupted work is still held. All other aborted work was reported or lost at its abort.
+            // This reports only work that `interrupt` aborted. Other aborted work is no longer held, and is ignored:
+            // its outcome was already reported, or its lease was lost.
             self.finish_work(now, work, interrupted_by_shutdown_outcome());
             self.held_work.requeue_work_awaiting_earlier_handler();
         }
@@ -123,7 +125,8 @@ impl Engine {
     }
 }
 
-/// Returns the report of work that a shutdown has interrupted.
+/// Returns the outcome of work that a shutdown has interrupted: a snooze, which asks for another delivery without using
+/// an attempt.
 pub(super) fn interrupted_by_shutdown_outcome() -> delivery_outcome::Outcome {
     snooze_report(SNOOZE_MIN, INTERRUPTED_REASON.to_owned(), SnoozeCause::Interrupted)
 }

@@ -59,6 +59,7 @@ impl Engine {
             self.rejected_epoch = Some(epoch);
             if let Some(partition_id) = source {
                 self.partitions.entry(partition_id).or_default().connection.on_stale_epoch();
+                // `None`: there is no hint at the leader's address.
                 self.close_stream(now, partition_id, None, actions);
             }
         } else if epoch > known_epoch {
@@ -81,6 +82,7 @@ impl Engine {
         epoch >= known_epoch
     }
 
+    /// Handles the response to a leader lookup: the partition, endpoint and term of each leader.
     pub(super) fn on_leaders(&mut self, now: Duration, leaders: Vec<(u32, String, u64)>, actions: &mut Vec<Action>) {
         self.is_leader_lookup_in_flight = false;
         for (partition_id, endpoint, term) in leaders {
@@ -217,7 +219,9 @@ impl Engine {
             max_in_flight: partition.credit_window.max_in_flight(),
             // The stream goes to the leader's advertised address, and not to a fallback address.
             direct: partition.connection.is_direct(),
+            // Only a node that forwards a poll sets this.
             polled: None,
+            // 0 makes the initial credit equal to `max_in_flight`.
             credit: 0,
             instance,
             accepts_offers: true,
@@ -238,7 +242,8 @@ impl Engine {
         (partition.connection.stream() == Some(stream)).then_some(partition_id)
     }
 
-    /// A draining executor connects only to partitions where it has work or reports.
+    /// Returns whether the partition should have a stream. A draining executor connects only to partitions where it has
+    /// work or reports.
     pub(super) fn wants_stream(&self, partition_id: u32) -> bool {
         let has_reports = self.partitions.get(&partition_id).is_some_and(|partition| !partition.outbox.is_empty());
         !self.is_draining || has_reports || self.held_work.has_work_in_partition(partition_id)

@@ -12,7 +12,7 @@ pub async fn shutdown_signal() {
     tokio::spawn(signals.exit_at_next_signal());
 }
 
-/// A listener for SIGINT and SIGTERM.
+/// A listener for SIGINT and SIGTERM, in this order. `None` if the handlers could not be installed.
 pub(crate) struct StopSignals(Option<(Signal, Signal)>);
 
 impl StopSignals {

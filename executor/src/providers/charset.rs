@@ -64,6 +64,7 @@ fn is_supported(c: char) -> bool {
     let (result, _, length) = EUC_KR.new_encoder().encode_from_utf8_without_replacement(
         c.encode_utf8(&mut utf8_buffer),
         &mut euc_kr_bytes,
+        // No more input follows.
         true,
     );
     result == EncoderResult::InputEmpty && euc_kr_bytes[..length].iter().all(|byte| *byte >= KS_X_1001_BYTE_MIN)

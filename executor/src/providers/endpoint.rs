@@ -1,4 +1,4 @@
-//! The HTTP client that all provider adapters use.
+//! The HTTP client that the adapters of all payment and message providers use.
 
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -9,7 +9,7 @@ use crate::outbound::{self, RootCertificates, innermost_cause, parse_retry_after
 use crate::outcome::RETRY_AFTER_MAX;
 use crate::providers::Error;
 
-/// The size limit of a response body. The largest is a page of SOLAPI's message list.
+/// The size limit of a response body. The largest is a page of the message list of the provider SOLAPI.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// The limit of idle connections. It exceeds an executor's usual concurrency, or every burst would need new connections
 /// and TLS handshakes.

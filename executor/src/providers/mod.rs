@@ -10,8 +10,9 @@
 //!
 //! Secrets are read from files, and never appear in errors or `Debug` output.
 //!
-//! Among the shared parts, `endpoint` is the HTTP client, and `charset` the character set of Korean text messages.
-//! `rate_limiter` paces calls, while `throttling` marks the error of a call that a rate limit rejected.
+//! Among the shared parts, `endpoint` is the HTTP client, `address` has the addresses of recipients, and `charset` the
+//! character set of Korean text messages. `rate_limiter` paces calls, while `throttling` marks the error of a call that
+//! a rate limit rejected.
 
 pub mod address;
 pub(crate) mod batching;

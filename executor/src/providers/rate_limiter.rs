@@ -19,7 +19,7 @@ struct CallSchedule {
 
 #[derive(Debug, Default)]
 struct TimeSlots {
-    /// The time of the first slot that is not reserved.
+    /// The earliest time for a call that no other call has reserved.
     next_free: Option<Instant>,
     paused_until: Option<Instant>,
 }

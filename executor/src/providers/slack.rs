@@ -63,7 +63,7 @@ pub struct Slack {
 struct Webhook {
     endpoint: Endpoint,
     secret_url: Secret,
-    /// Limits no rate, but is paused after a 429.
+    /// Has no rate limit. It only makes messages wait after a 429.
     rate_limiter: RateLimiter,
 }
 

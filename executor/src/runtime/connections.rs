@@ -1,6 +1,6 @@
 //! The tasks that talk to nodes: one for each work stream, and one for each lookup of the partitions' leaders. They
 //! report to the driver (the executor's event loop), which feeds the engine (the protocol's state machine) of each
-//! pool.
+//! pool, and the monitor (which logs connection problems).
 
 use std::collections::HashMap;
 use std::time::Duration;

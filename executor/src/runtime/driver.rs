@@ -2,7 +2,9 @@
 //! which does no I/O.
 //!
 //! Each pool has its own engine and streams, so pools share neither concurrency nor credit. They share the lookups of
-//! leaders, the warnings about connections, and the summary.
+//! leaders, the warnings about connections, and the [`Summary`], the counts that the executor returns at its end.
+//!
+//! `work` is always an engine's id of one delivery.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -121,8 +123,9 @@ impl Driver {
                 .with_run_alone_exempt_topics(never_alone.clone())
                 // An aborted handler counts as running until `on_job_end` reports that it has stopped.
                 .with_confirmed_aborts()
-                // An incident describes how a job did not succeed. `advance` logs them.
+                // An incident describes how a job did not succeed. `advance_engines` logs them.
                 .with_incident_recording();
+            // With this option, leases are extended up to the topic's maximum run time.
             PoolEngine::new(if renews_to_max_run_time { engine.with_renewal_to_max_run_time() } else { engine })
         };
         Driver {
@@ -369,11 +372,13 @@ impl Driver {
             return;
         }
         if let delivery_outcome::Outcome::Snooze(snooze) = &settled.outcome {
+            // A handler that the shutdown has interrupted leaves its job unfinished.
             self.summary.left += u64::from(snooze.cause() == SnoozeCause::Interrupted);
         }
         match settled.verdict {
             OutcomeVerdict::Accepted => self.summary.accepted += 1,
             OutcomeVerdict::AlreadyDecided => self.summary.already_decided += 1,
+            // A newer delivery or generation exists, so the report changed nothing.
             OutcomeVerdict::Superseded => self.summary.superseded += 1,
             OutcomeVerdict::NotFound | OutcomeVerdict::Error | OutcomeVerdict::Unspecified => {
                 self.summary.refused += 1;

@@ -1,4 +1,5 @@
-//! The tasks of handlers. Each one sends exactly one [`JobEnd`], however it ends.
+//! Runs jobs. A *job* is the task in which a handler works on one delivery, which a [`WorkId`] identifies within its
+//! pool. Each job sends exactly one [`JobEnd`], however it ends.
 
 use std::any::Any;
 use std::collections::HashMap;

@@ -54,6 +54,7 @@ impl JobLog {
             }
             Incident::Failed { error, is_permanent: false } => ("job failed", error.as_str()),
             Incident::Failed { error, is_permanent: true } => ("job failed permanently", error.as_str()),
+            // The server accepts no output until the cluster's upgrade has finished.
             Incident::OutputNotYetAccepted { error } => ("job is done, but its output has to wait", error.as_str()),
             Incident::Interrupted => ("job interrupted", "the executor is shutting down"),
             Incident::LeaseLost => ("job stopped", "its lease is lost: it was aborted or dispatched again"),

@@ -131,6 +131,7 @@ impl Executor {
                 driver.interrupt();
             }
             driver.advance_engines();
+            // After the last handler has ended, the executor waits only a limited time for the results of its reports.
             let give_up_at = shutdown_deadlines
                 .as_mut()
                 .and_then(|deadline| deadline.give_up_at(Instant::now(), driver.has_running_handlers()));

@@ -110,8 +110,8 @@ impl ProviderCapacity {
         self.0.iter().map(|gate| gate.permit_count + gate.queue_capacity()).sum::<usize>().max(1)
     }
 
-    /// Waits for a permit of the first provider, unless it is degraded. Most gifts need that one, and would otherwise
-    /// have to request their turn twice.
+    /// Waits for a permit of the first provider, which is the one for phones if there is one, unless it is degraded.
+    /// Most gifts need that provider, and would otherwise have to request their turn twice.
     pub(super) async fn acquire_for_first_provider(&self) -> HeldPermits<'_> {
         let mut held = Vec::new();
         if let Some(gate) = self.0.first() {

@@ -17,12 +17,14 @@ use crate::business::messengers::Messengers;
 use crate::business::recipient;
 use crate::business::report::{self, Report};
 
-/// The attempts in which a provider may fail to respond before the gift goes to manual review. With the trigger's
-/// backoff, they take about two hours.
+/// The number of attempts after which the gift goes to manual review, if its provider does not respond. With the
+/// trigger's backoff, they take about two hours.
 const ATTEMPTS_MAX: u32 = 19;
-/// The attempts in which an executor with the right provider may get the gift. They take about a minute.
+/// The same limit if the executor has no provider for the channel. A retry may reach an executor that has one. These
+/// attempts take about a minute.
 const ATTEMPTS_WITHOUT_PROVIDER_MAX: u32 = 5;
-/// The attempts in which a delivery may stay pending before the gift goes to manual review. They take about a day.
+/// The same limit while the provider has not yet delivered the message to its recipient. These attempts take about a
+/// day.
 const PENDING_DELIVERY_ATTEMPTS_MAX: u32 = 28;
 
 /// The handler of `gift.find`. It searches the provider for a message that may have been sent, and reports
@@ -87,7 +89,7 @@ impl FindGift {
         SendFound { gift: work.gift.clone(), kind: kind.into(), provider_id, account: is_account_failure }.to_outcome()
     }
 
-    /// Handles one delivery. Both `Ok` and `Err` are outcomes to report; `Err` allows an early return with `?`.
+    /// Runs one attempt of the job. Both `Ok` and `Err` are outcomes to report; `Err` allows an early return with `?`.
     async fn find(self, delivery: Delivery) -> Result<Outcome, Outcome> {
         let work: SendWork = report::decode_payload(&delivery)?;
         if !work.provider_id.is_empty() {

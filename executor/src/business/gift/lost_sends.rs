@@ -20,7 +20,7 @@ use crate::delivery::time_or_epoch;
 use crate::providers::message::{FindOutcome, Search};
 
 /// The maximum number of concurrent searches. A search can be large: it has an idempotency key for each possible retry
-/// round, up to 2,885 if the backup is a day older than the restore.
+/// round (one pass over the gift's channels), up to 2,885 if the backup is a day older than the restore.
 const SEARCHES_MAX: usize = 256;
 
 /// The finder for the restore whose gifts this executor is sending, if any. Clones share it.
@@ -30,8 +30,8 @@ pub(super) struct SharedLostSendFinder(Arc<Mutex<Weak<LostSendFinder>>>);
 /// The state that the searches after one restore share. It exists while a handler works on one of its gifts.
 ///
 /// The original cluster sends nothing more, so one read of the provider's message list serves all these gifts, if it
-/// began after `as_of`. That time is on this process's monotonic clock. So an older read is never accepted, even if the
-/// wall clock is wrong or two restores have the same timestamp.
+/// began after `all_listed_at`. That time is on this process's monotonic clock. So an older read is never accepted,
+/// even if the wall clock is wrong or two restores have the same timestamp.
 pub(super) struct LostSendFinder {
     restored_at: Option<Timestamp>,
     /// The time from which a search at the providers finds every message of the original cluster.
@@ -76,6 +76,7 @@ impl LostSendFinder {
         send_permission: &BeginSendResponse,
         lost_sends: &LostSends,
     ) -> Result<Option<(Channel, String)>, String> {
+        // A provider may take some time to list the original cluster's last messages.
         let LostSendFinder { as_of, listing_delay, .. } = *self;
         tokio::time::sleep_until(as_of).await;
         let _permit = self.search_permits.acquire().await;

@@ -1,5 +1,6 @@
-//! The handlers that send gifts (`send`), and find out whether they were sent (`find`). `capacity` divides the handlers
-//! among the providers, and `lost_sends` prevents a second message after a restore from a backup.
+//! The handlers that send gifts (`send`), and find out whether they were sent (`find`). `capacity` divides the
+//! executor's concurrency among the message providers, and `lost_sends` prevents a second message after a restore from
+//! a backup.
 //!
 //! These terms occur in all files:
 //!

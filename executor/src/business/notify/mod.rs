@@ -223,6 +223,7 @@ impl Notify {
         candidates: &[ChannelMessage<'_>],
         failures: &mut ChannelFailures,
     ) -> ChannelResult {
+        // The time by which the providers have listed any message that an earlier delivery sent.
         let listed_by = self.term_starts.earlier_sends_ended_by(delivery) + self.listing_delay;
         let mut must_search = !delivery.has_no_earlier_effect();
         // A provider that deduplicates by key, and still knows the keys used since the trigger fired, is not searched
@@ -265,8 +266,8 @@ impl Notify {
         ChannelResult::TryNext
     }
 
-    /// Searches the at-most-once channels for a message that an earlier delivery has sent. `as_of` is the time by which
-    /// the providers must have listed such a message.
+    /// Searches the at-most-once channels for a message that an earlier delivery has sent. `listed_by` is the time by
+    /// which the providers must have listed such a message.
     async fn search_earlier_sends(
         &self,
         delivery: &Delivery,
@@ -282,6 +283,7 @@ impl Notify {
             .collect();
         let mut searches = Vec::new();
         for ChannelMessage { provider, message, .. } in &searched {
+            // The search goes back to the trigger's due time, before which nothing was sent.
             let search = Search::new(std::slice::from_ref(&message.idempotency_key), &message.to, delivery.due());
             searches.push(provider.search(Search { as_of, listing_delay: self.listing_delay, ..search }));
         }
@@ -295,6 +297,7 @@ impl Notify {
                 FindOutcome::Found { delivered: Some(false), .. } => failures.record_not_delivered(candidate.channel),
                 FindOutcome::Found { provider_id, .. } => return ChannelResult::Sent(candidate.channel, provider_id),
                 FindOutcome::CannotTell { reason } if candidate.provider.supports_lookup() => {
+                    // `None`: no particular retry delay is requested.
                     match is_throttling_error(&reason) {
                         true => failures.record_throttle(candidate.channel, None, &reason),
                         false => failures.record_unknown_outcome(candidate.channel, None, &reason),

@@ -13,7 +13,7 @@ use crate::providers::throttling::is_throttling_error;
 use super::payments::{self, CAPTURE_WINDOW, PaymentJobKind, Payments};
 use crate::business::report::{self, Report};
 
-/// The trigger's longest backoff, less its jitter.
+/// The longest backoff in the retry policy of a `payment.confirm` trigger, minus its jitter.
 const BACKOFF_MAX: Duration = Duration::from_secs(8);
 
 /// The handler of `payment.confirm`. It asks the provider to capture a payment, and reports a [`PaymentOutcome`].
@@ -84,6 +84,7 @@ fn outcome_of_response(
             (Kind::Unknown, format!("{} won were captured for the order {order:?}", mismatch.captured.amount_won))
         }
         ConfirmOutcome::Declined { code, message } => (Kind::Declined, payments::format_error(&code, &message)),
+        // `Later`: the provider is busy or throttles. `after` is the delay that it asks for.
         ConfirmOutcome::Later { after: Some(after), error } if after > CAPTURE_WINDOW => (Kind::Unknown, error),
         ConfirmOutcome::Later { after, error } => return retry_confirmation(delivery, after, error),
         // An earlier delivery, even one with the same attempt number, may have reached the provider and captured the
@@ -106,6 +107,7 @@ fn retry_confirmation(delivery: &Delivery, after: Option<Duration>, error: Strin
     let delay = after.unwrap_or_default().max(report::shortest_retry_delay(delivery).min(BACKOFF_MAX));
     match after {
         _ if is_throttling_error(&error) && !payments::is_past_capture_window(delivery) => {
+            // This outcome postpones the job without using an attempt.
             delivery.throttled(Some(delay), error)
         }
         Some(_) => delivery.retry_at_least(delay, error),

@@ -61,6 +61,7 @@ impl Payments {
     /// If the set has several providers, each runs at most 64 confirmations, 64 queries and 64 refunds at a time, so
     /// that a hung one does not block the others.
     pub fn with(mut self, provider: impl PaymentProvider, rate_per_s: Option<u32>) -> Self {
+        // These are the counters of confirmations, by their `result` label.
         metrics::export_as_zero(["begun", "decided"].map(|result| metrics::confirms_counter(provider.name(), result)));
         let entry = LimitedProvider {
             provider: Box::new(provider),

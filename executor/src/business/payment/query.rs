@@ -1,4 +1,5 @@
-//! `payment.query`: finds out the state of a payment.
+//! `payment.query`: finds out the state of a payment. A *throttle* is a rejection by the provider's rate limit. The job
+//! then runs again without using an attempt.
 
 use std::time::Duration;
 

@@ -14,8 +14,8 @@ const REASON_CHARS_MAX: usize = 200;
 
 /// The handler of `payment.refund`. It refunds the whole balance of a payment, and reports a [`RefundOutcome`].
 ///
-/// Every attempt first reads the balance, and then requests a refund of all of it. Such a request cannot take effect
-/// twice, so each delivery has its own idempotency key.
+/// Every attempt first reads the balance, which is the amount not yet refunded, and then requests a refund of all of
+/// it. Such a request cannot take effect twice, so each delivery can safely use its own idempotency key.
 ///
 /// Manual refunds are taken into account, and a balance of zero is `DONE`. If the balance is higher than the ledger's,
 /// or the provider rejects the refund permanently, the report is `REFUSED`, which needs manual review.
@@ -55,6 +55,7 @@ impl RefundPayment {
             CancelOutcome::Refused { code, message } => {
                 Err(refund_refused_outcome(&work, payments::format_error(&code, &message)))
             }
+            // `Later` is a temporary rejection, and `after` the delay that the provider asks for.
             CancelOutcome::Later { after, error } => Err(report::retry_or_throttle(&delivery, after, error)),
             CancelOutcome::Unknown { error } => {
                 // The refund may have been made although its response was lost. The `?` then reports `DONE`.

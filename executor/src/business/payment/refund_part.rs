@@ -1,7 +1,8 @@
 //! `payment.refund-part`: refunds a part of a payment.
 //!
 //! A response is *stored* if the provider replays it for every later request with the same idempotency key. A payment's
-//! *balance* is the amount that has not been refunded. The provider's interface calls a refund `Cancel`.
+//! *balance* is the amount that has not been refunded; `work.balance_won` is the ledger's balance before this refund.
+//! The provider's interface calls a refund `Cancel`, and its id of a payment `payment_key`.
 
 use proto::payment::v1::RefundWork;
 

@@ -71,6 +71,7 @@ pub(super) fn full_text(subject: Subject, values: &TextValues) -> MessageText {
                 format!("선물 {}: {}", values.gift_or_order_id, non_empty_or(&values.reason, "까닭을 알 수 없음"));
             ("확인이 필요한 선물이 있습니다".to_owned(), body, "")
         }
+        // The sender's payment was declined.
         Subject::Declined => {
             let body = format!(
                 "결제가 승인되지 않아 {recipient}께 드릴 선물을 예약하지 못했어요. 결제된 금액은 없어요.\n\n상품: {item}"
@@ -149,7 +150,8 @@ pub(super) fn withdrawal_text(values: &TextValues, is_short: bool) -> MessageTex
     MessageText { title: "선물이 취소되었어요".to_owned(), body, link_label: "" }
 }
 
-/// Returns the sender and the recipient with their honorific. The words for people without a name take none.
+/// Returns the names of the sender and the recipient with the honorific 님. A missing name becomes "someone" or "the
+/// recipient", without an honorific.
 fn sender_and_recipient(values: &TextValues) -> (String, String) {
     let with_honorific =
         |name: &str, otherwise: &str| if name.is_empty() { otherwise.to_owned() } else { format!("{name}님") };

@@ -29,7 +29,7 @@ pub enum Subject {
     Reserved,
     /// To the sender: the gift was sent.
     Sent,
-    /// To the sender: the recipient has received the gift.
+    /// To the sender: the recipient has accepted the gift.
     Received,
     /// To the sender: the gift could not be sent.
     Failed,

@@ -22,7 +22,7 @@ const ERASED_NAMES: [&str; 2] = ["A former user", "탈퇴한 회원"];
 /// The values of a text, formatted in the reader's language.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TextValues {
-    /// The id of the gift. Only operators see it.
+    /// The id of the gift, or of an order's payment. Only operators see it.
     pub gift_or_order_id: String,
     /// The sender's name. It is empty if there is none.
     pub sender: String,
@@ -55,7 +55,7 @@ pub(crate) struct TextValues {
 }
 
 impl TextValues {
-    /// Returns the values of a notification.
+    /// Returns the values of a notification. `notice` is the payload of its trigger.
     pub(crate) fn from_notice(notice: &Notice, language: Language) -> Self {
         let zone = recipient::time_zone(notice.to.as_ref().unwrap_or(&Default::default()));
         let send_at = zoned_time(notice.send_at_ms, &zone);

@@ -35,7 +35,8 @@ const KILL_GRACE_AT_LEASE_END: Duration = Duration::from_secs(1);
 const SERVICE_MANAGER_SIGNAL_GAP_MAX: Duration = Duration::from_millis(250);
 /// The delay for `retry-after: 0`. Rate limiters that round down ask for 0, which would be a busy loop.
 const SNOOZE_FOR_ZERO_RETRY_AFTER: Duration = Duration::from_secs(1);
-/// The size of `BOSINGAK_DEPENDENCIES`. All outputs of a delivery fit, and Linux allows 128 KiB in one variable.
+/// The size limit of `BOSINGAK_DEPENDENCIES`. The outputs of all dependencies of a delivery fit, and Linux allows 128
+/// KiB in one variable.
 const DEPENDENCIES_BYTES_MAX: usize = 120 << 10;
 
 /// A handler that runs a command for each trigger. The command gets the payload on standard input, and the trigger's

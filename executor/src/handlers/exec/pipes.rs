@@ -39,7 +39,8 @@ pub(super) async fn collect_stdout(
     Some(copy_and_capture(pipe?, tokio::io::sink(), command_ended, shorten).await)
 }
 
-/// Copies a pipe until it closes, or until shortly after `command_ended`. Returns the part that `shorten` has left.
+/// Copies a pipe to `output` until it closes, or until shortly after `command_ended`. Also collects the bytes and
+/// returns them; `shorten` trims that buffer after each read.
 async fn copy_and_capture(
     mut pipe: impl AsyncRead + TryInto<Stdio, Error = io::Error> + Unpin,
     mut output: impl AsyncWrite + Unpin,

@@ -12,7 +12,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait after SIGKILL. A zombie that no parent reaps, or a process that hangs in the kernel, stays longer.
 const KILL_WAIT: Duration = Duration::from_secs(1);
 
-/// The interval at which background programs are checked for their end.
+/// The interval at which the processes that a command has left running are checked, and reaped if they have ended.
 const REAP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A command that leads its own process group. Dropping it before the command has ended kills the group.

@@ -79,6 +79,7 @@ pub(super) async fn outcome(delivery: &Delivery, response: Response, retried_sta
         body => format!("HTTP {status}: {body}"),
     };
     if status == StatusCode::TOO_MANY_REQUESTS || in_progress {
+        // This outcome retries later without using an attempt.
         delivery.throttled(retry_after, error)
     } else if retried_statuses.contains(status) {
         retry_outcome(delivery, retry_after, error)

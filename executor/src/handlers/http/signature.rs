@@ -17,9 +17,9 @@ const KEYS_MAX: usize = 2;
 /// The keys that sign a request. Without keys, it adds no headers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Signer {
-    /// The key of `bosingak-signature`: the first key, never decoded.
+    /// The key for the header `bosingak-signature`: the first key as it was given, without base64 decoding.
     legacy_key: Option<hmac::Key>,
-    /// The keys of `webhook-signature`.
+    /// The keys for the header `webhook-signature` of the Standard Webhooks specification.
     standard_keys: Vec<hmac::Key>,
 }
 

@@ -112,6 +112,7 @@ impl WorkerOptions {
             crate::metrics::serve(address).map_err(flag_error)?;
         }
         if let Some(command) = &run.exec {
+            // `keep_output` stores the command's standard output as the trigger's output.
             let exec = Exec::shell(command);
             builder = self.handle_all_topics(builder, if self.keep_output { exec.keep_output() } else { exec });
         } else if let Some(url) = &run.http {

@@ -1,4 +1,5 @@
-//! All flags of an executor, including those that the released [`RunOptions`] has no field for.
+//! All flags of an executor. [`RunOptions`] is part of the released API and cannot get new fields, so later flags are
+//! in [`WorkerOptions`].
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};

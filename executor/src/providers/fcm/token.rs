@@ -203,7 +203,7 @@ struct TokenResponse {
     error_description: Option<String>,
 }
 
-/// Interprets the response to a token request. Errors never quote its body, which could contain a token.
+/// Returns the token in a response, and its lifetime. Errors never quote the body, which could contain a token.
 fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), TokenError> {
     let HttpResponse { status, retry_after, body } = response;
     let parsed: TokenResponse = serde_json::from_slice(body).unwrap_or_default();
@@ -218,6 +218,7 @@ fn interpret_response(response: &HttpResponse) -> Result<(Token, Duration), Toke
         }),
         429 => Err(TokenError::Unavailable {
             after: retry_after.or(Some(super::DEFAULT_WAIT_AFTER_429)),
+            // The prefix keeps this failure from counting against the limit of attempts.
             error: with_throttled_prefix(format!("no token: HTTP {status}")),
         }),
         _ => Err(TokenError::Unavailable { after: *retry_after, error: format!("no token: HTTP {status}") }),

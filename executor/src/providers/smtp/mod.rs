@@ -7,7 +7,7 @@
 //!   look it up.
 //! - 4xx is a temporary failure and 5xx a permanent one. A 5xx for the recipient with 5.1.1, 5.1.6, 5.1.10 or 5.2.1
 //!   means that the address does not exist. Any 5xx that is not clearly about the recipient or the message counts as a
-//!   rejection of the account.
+//!   rejection of the sender's account at the relay.
 //! - `Message-ID` contains the [`tag`](super::message::tag), the hash of the idempotency key, so it is the same for
 //!   every attempt. Large mail providers usually hide such a duplicate, but none promises to, hence
 //!   [`Idempotency::None`].
@@ -179,6 +179,7 @@ impl Smtp {
         })))
     }
 
+    /// Makes one attempt. Calls `on_handover` at the point from which the relay may have accepted the message.
     async fn send_once(&self, message: &Message, on_handover: &(dyn Fn() + Sync)) -> SendOutcome {
         let relay = &self.0;
         let content = match FormattedEmail::new(&relay.sender, message) {
@@ -187,7 +188,7 @@ impl Smtp {
         };
         let permit = timeout(relay.timeout.min(CONNECT_WAIT_MAX), relay.connection_permits.acquire()).await;
         let Ok(Ok(_permit)) = permit else {
-            // `None`: no particular delay is requested before the retry.
+            // A throttled call uses no attempt. `None`: no particular delay is requested before the retry.
             return SendOutcome::throttled(None, "no connection was free in time");
         };
         match relay.run_session(&content, on_handover).await {

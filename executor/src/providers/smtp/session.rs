@@ -16,7 +16,8 @@ const GREYLIST_RETRY_AFTER: Duration = Duration::from_secs(300);
 /// gift's limit of retries.
 const ACCOUNT_RETRY_AFTER: Duration = Duration::from_secs(30);
 
-/// The code of a rejection that concerns the account, at any stage: its login, its sender address or its quota.
+/// The error code that the executor reports for a rejection that concerns the account, at any stage: its login, its
+/// sender address or its quota.
 pub(super) const ACCOUNT_REJECTED_CODE: &str = "not_admitted";
 
 /// The step that a session has reached.
@@ -78,6 +79,7 @@ impl SessionError {
 /// message was certainly not accepted and may be retried.
 pub(super) fn failure_outcome(failure: SessionError, to: &Address) -> SendOutcome {
     let SessionError { stage, code, text } = failure;
+    // This also removes the recipient's address, which must not get into logs and records.
     let text = sanitize_provider_text(&text, to);
     match code {
         Some(code @ 500..=599) if !is_about_message(stage, code, &text) => SendOutcome::Rejected {

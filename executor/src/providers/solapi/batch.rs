@@ -1,4 +1,5 @@
-//! Sends messages in rate-limited batches ([`Batcher`]). Each message gets its own outcome.
+//! Sends messages to SOLAPI, a provider of SMS and KakaoTalk, in rate-limited batches ([`Batcher`]). Each message gets
+//! its own outcome.
 //!
 //! SOLAPI calls the messages of one call a *group*, which can fail as a whole. Only the response of `send-many/detail`
 //! shows that, so a single message is sent there too.
@@ -77,6 +78,7 @@ impl Solapi {
             }
             let messages: Vec<&PreparedMessage> = part.iter().map(|queued| &queued.item).collect();
             let outcomes = match self.post_send_many(&messages).await {
+                // After a 429 with a short delay, the rate limiter pauses, and the same messages are sent again.
                 Ok(response) if retries.back_off_if_retryable(&response, &self.0.send_limiter) => {
                     parts.push(part);
                     continue;

@@ -51,6 +51,7 @@ pub(super) struct TagSearch {
     /// they do not.
     pub(super) listed_by: Instant,
     pub(super) listing_delay: Duration,
+    /// If false, Kakao messages with these tags are ignored.
     pub(super) includes_kakao: bool,
 }
 

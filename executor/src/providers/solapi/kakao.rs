@@ -21,8 +21,8 @@ use crate::providers::message::{InvalidMessage, Link, Message};
 /// - If SOLAPI rejects it, with an HTTP error or a status of 1xxx, the outcome is `Rejected`. SOLAPI has no message to
 ///   replace, so the caller tries the next channel.
 /// - If it is accepted and then fails, SOLAPI sends the text message. A status of 2xxx or 3xxx that reports a failure
-///   in the response itself therefore gives `Unknown`, never `Rejected` or `Later`. The caller then queries the
-///   outcome.
+///   in the response itself therefore gives `Unknown`, never `Rejected` or `Later` (retry later). The caller then
+///   queries the outcome.
 /// - A query reports a failed AlimTalk as pending (`delivered: None`) until its text message is listed, and from then
 ///   on reports the status of that message. The caller may try another channel only when both have failed.
 #[derive(Clone, Debug)]

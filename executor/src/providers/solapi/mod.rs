@@ -36,6 +36,11 @@
 //!   messages
 //!   ([example](https://github.com/solapi/solapi-nodejs/blob/master/examples/javascript/common/src/sms/send_overseas_sms.js)),
 //!   and no AlimTalk.
+//!
+//! Sending is in `body`, `batch` and `responses`. The search for a message after a timeout is in `search`,
+//! `search_queue`, `list` (the parser) and `index` (the tags seen in the list). The delivery status of an accepted
+//! message comes from `status_lookup`, or from SOLAPI's webhook (`reports`). `status` classifies SOLAPI's codes, and
+//! `text` measures texts in EUC-KR.
 
 mod batch;
 mod body;

@@ -24,6 +24,7 @@ impl PhoneNumber {
         if let Some(to) = address.as_korean_phone() {
             return Some(PhoneNumber { national_number: to, foreign_country_code: None });
         }
+        // The digits start with the country code, without `+`.
         let digits = address.as_phone()?;
         let (country, to) = digits.split_at(country_code_length(digits));
         Some(PhoneNumber { national_number: to.to_owned(), foreign_country_code: Some(country.to_owned()) })

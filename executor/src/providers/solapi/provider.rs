@@ -47,6 +47,7 @@ macro_rules! message_provider {
                 Box::pin(self.account.send(message, self.prepare(message), $fallback, Some(deadline)))
             }
 
+            // `query`, `query_any` and `search` look for a message that may have been sent, by its idempotency key.
             fn query<'a>(
                 &'a self,
                 key: &'a str,

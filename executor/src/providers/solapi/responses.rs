@@ -50,7 +50,7 @@ fn error_outcome(response: &HttpResponse, to: &Address) -> SendOutcome {
         None => format!("HTTP {status}"),
     };
     match status {
-        // The request was not processed. A retry gets a new signature.
+        // The request was not processed, so a retry cannot send a duplicate. It gets a new signature.
         408 | 425 => SendOutcome::Later { after, error },
         429 => SendOutcome::throttled(after, error),
         403 if matches!(error_body.error_code.as_deref(), Some("RequestTimeTooSkewed" | "DuplicatedSignature")) => {

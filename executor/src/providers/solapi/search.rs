@@ -33,7 +33,8 @@ impl GroupStatusCache {
 }
 
 impl Solapi {
-    /// Searches for a message of this channel. For KakaoTalk, that includes the text message that replaces it.
+    /// Searches for a message of this channel. For KakaoTalk, that includes the text message that SOLAPI sends instead
+    /// if the KakaoTalk message fails.
     pub(super) async fn find(&self, search: Search<'_>, channel: Channel) -> FindOutcome {
         let Some(number) = PhoneNumber::from_address(search.to) else { return FindOutcome::NotFound };
         // `keys` are the idempotency keys that the message may have had. It was not sent before `not_before`.
@@ -76,6 +77,7 @@ impl Solapi {
     async fn without_account_failures(&self, listed: Vec<list::ListedMessage>) -> Vec<list::ListedMessage> {
         let mut kept = Vec::new();
         for message in listed {
+            // While a message is queued at SOLAPI, only its group's status shows whether it will ever be sent.
             match &message.group_id_if_queued {
                 Some(group) if self.has_group_failed_cached(group).await => {}
                 _ => kept.push(message),

@@ -83,7 +83,8 @@ enum NextRead {
 }
 
 impl SearchQueue {
-    /// `listing_delay` is the longest time until SOLAPI lists a message, unless a search expects more.
+    /// `listing_delay` is the longest time from the creation of a message until it appears in SOLAPI's list. A search
+    /// can specify a longer one.
     pub(super) fn new(listing_delay: Duration) -> Self {
         let state = QueueState {
             waiting: Vec::new(),
@@ -249,6 +250,7 @@ impl Solapi {
     /// Reads the messages to the number of these searches, until all of them have an answer.
     async fn read_by_number(&self, waiters: &[WaitingSearch]) -> Result<TagIndex, String> {
         let searches: Vec<&TagSearch> = waiters.iter().map(|waiter| &waiter.search).collect();
+        // The listing delay can start at zero: `begin_pass` raises it to that of the searches.
         let mut index = TagIndex::new(Duration::ZERO);
         let wall_time = SystemTime::now();
         let from = searches.iter().map(|search| search.created_from).min().unwrap_or(wall_time);
@@ -258,6 +260,8 @@ impl Solapi {
             && searches.iter().any(|search| index.lookup_if_conclusive(search).is_none())
         {
             let page = self.fetch_page(pass, waiters.first()).await?;
+            // The last argument lists the searches whose tags a full index keeps. This index already keeps only the
+            // wanted tags.
             index.add_page(&page, Instant::now(), std::iter::empty())?;
         }
         Ok(index)

@@ -91,6 +91,8 @@ impl Solapi {
 
     /// Returns the status of the text message that SOLAPI sends instead of a failed AlimTalk.
     async fn replacement_status(&self, provider_id: String, to: &str, tag: Tag, since: SystemTime) -> DeliveryStatus {
+        // The last argument makes the search trust only a read of SOLAPI's list that begins from now on to prove that
+        // the message is absent.
         let tag_search = TagSearch::new(vec![tag], since, Instant::now());
         match self.search_list(tag_search, to, &Address::phone_for_redaction(to)).await {
             Ok(listed) => {

@@ -1,4 +1,5 @@
-//! Classifies the error codes of Toss Payments by whether money may have moved.
+//! Classifies the error codes of Toss Payments by whether money may have moved. A *query* is Toss's call that reads the
+//! state of a payment.
 //!
 //! The codes come from <https://docs.tosspayments.com/reference/error-codes> (confirm, query, cancel) and, for the two
 //! about idempotency keys, from <https://docs.tosspayments.com/reference/using-api/authorization>. The HTTP status is
@@ -85,8 +86,9 @@ pub(super) fn classify_cancel(code: &str) -> Option<CancelCode> {
     )
 }
 
-/// Returns whether an error is the final response to its idempotency key. Errors about the merchant's settings may come
-/// from a check before the key is looked up, so they prove nothing about an earlier request with that key.
+/// Returns whether an error is the final response to its idempotency key, which Toss repeats for each retry. Errors
+/// about the merchant's settings may come from a check before the key is looked up, so they prove nothing about an
+/// earlier request with that key.
 pub(super) fn is_stored_for_replay(code: &str) -> bool {
     code != "IDEMPOTENT_REQUEST_PROCESSING" && !is_configuration(code)
 }

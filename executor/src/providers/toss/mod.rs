@@ -42,6 +42,7 @@ use reqwest::RequestBuilder;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use serde_json::{Value, json};
 
+// `is_configuration` recognizes the error codes that are about the merchant's settings.
 pub use self::codes::is_configuration;
 use self::responses::OutcomeOrQuery;
 pub use self::transactions::Transaction;
@@ -151,6 +152,7 @@ impl Toss {
             return RefundResponse::new(CancelOutcome::Refused { code: INVALID_ARGUMENT.to_owned(), message }, false);
         }
         let mut body = json!({"cancelReason": request.reason});
+        // `balance_won` is the unrefunded amount that the caller expects. `None` accepts any.
         if request.balance_won != Some(request.amount_won) {
             body["cancelAmount"] = request.amount_won.into();
         }

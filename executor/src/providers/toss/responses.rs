@@ -186,7 +186,7 @@ pub(super) fn is_whole_refund_only(response: &HttpResponse) -> bool {
     parse_payment(response).is_ok_and(|payment| payment.is_partial_cancelable == Some(false))
 }
 
-/// Returns whether Toss Payments replays this response for its idempotency key.
+/// Returns whether Toss Payments stores this response, and returns it again for a retry with the same idempotency key.
 pub(super) fn is_stored_for_replay(response: &HttpResponse) -> bool {
     match response.status {
         200 => parse_payment(response).is_ok(),
@@ -265,7 +265,7 @@ pub(super) fn interpret_cancel(
 }
 
 /// Returns the outcome of a refund that got an error, given the result of the query that followed. It is `Refused` only
-/// while money is still captured, or an operator would refund it a second time by other means.
+/// while money is still captured. Otherwise an operator would refund it a second time by other means.
 pub(super) fn cancel_outcome_after_query(inconclusive: InconclusiveError, queried: QueryOutcome) -> CancelOutcome {
     let InconclusiveError { code, message, is_rejected } = inconclusive;
     match queried {
@@ -343,6 +343,7 @@ fn find_refund(request: &Cancel, response: &HttpResponse) -> Result<(u64, System
     }
     let won = refund.cancel_amount;
     let remaining_won = payment.balance_amount;
+    // `request.balance_won` is the balance that the caller expected before the refund.
     if let Some(expected) =
         request.balance_won.map(|before| before.saturating_sub(won)).filter(|won| *won != remaining_won)
     {

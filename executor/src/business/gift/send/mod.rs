@@ -111,7 +111,7 @@ use turn::{ChannelResult, Turn, rejection, sent_report, unknown_report};
 const TURNS_MAX: usize = 16;
 /// The number of expired turns that one delivery renews. After that, the gift waits for the next round.
 const EXPIRED_TURNS_MAX: u32 = 3;
-/// The size of the largest pool.
+/// The maximum number of handlers in an executor's pool.
 const HANDLERS_MAX: usize = 65_536;
 /// The channels of gifts.
 const CHANNELS: [Channel; 3] = [Channel::Kakao, Channel::Sms, Channel::Email];
@@ -330,7 +330,8 @@ impl SendGift {
         let granted = &grant.response;
         let channel = grant.response.channel();
         if channel == Channel::Unspecified {
-            // The gift has no channel, so its sender passes the gift's secret URL to the recipient.
+            // The gift has no channel, so its sender passes the gift's secret URL to the recipient. No provider is
+            // called, so the provider's message id is empty.
             return ChannelResult::Finished(sent_report(work, channel, String::new()));
         }
         let to = granted.recipient.as_ref().and_then(|recipient| recipient::address(recipient, channel));

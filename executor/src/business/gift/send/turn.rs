@@ -1,6 +1,8 @@
 //! Decides what follows from a provider's response in one turn, which is the cluster's permission to send a gift once.
 //!
-//! A turn is *resumed* if an earlier one may have sent the message. A *round* is one pass over the gift's channels.
+//! A turn is *resumed* if an earlier one may have sent the message. A *round* is one pass over the gift's channels. A
+//! *snooze* runs the job again later without using an attempt, and so does a *throttle*, which follows a provider's
+//! rate limit.
 
 use std::time::{Duration, SystemTime};
 
@@ -90,8 +92,9 @@ impl Turn<'_> {
             SendOutcome::Rejected { code, .. } => self.handle_rejection(&code, is_repeated_call).await,
             // The recipient's address no longer exists.
             SendOutcome::Unregistered => self.handle_rejection("UNREGISTERED", is_repeated_call).await,
-            // Stay in this round: the provider may have accepted the earlier call, and a new round would send the
-            // message again with another idempotency key.
+            // `Later` is a temporary failure: this call was certainly not accepted. Stay in this round: the provider
+            // may have accepted the earlier call, and a new round would send the message again with another idempotency
+            // key.
             SendOutcome::Later { after, error } if is_repeated_call => {
                 ChannelResult::Finished(report::retry_or_throttle(self.delivery, after, error))
             }
