@@ -30,14 +30,14 @@ pub const POINTS: [&str; 28] = [
     "log-told",
     "vote-written",
     "vote-synced",
-    // A spare file was taken for the next segment.
+    // A spare file, which was created in advance, was taken for the log's next segment.
     "segment-taken",
     "segment-created",
     "purge-written",
     // An unused segment is about to be deleted.
     "segment-condemned",
     "segment-dropped",
-    // Rows: `apply`, and `adapter` for the flush.
+    // Rows: `replica::apply`, and `replica::adapter` for a checkpoint, which flushes them to disk.
     "apply-begun",
     // The writes of the entries are computed, but not stored.
     "apply-decided",

@@ -23,7 +23,7 @@ pub(crate) fn golden_folder(name: &str) -> Golden {
 pub(crate) fn sample_membership() -> types::Membership {
     let member =
         |node: u64| types::Member { node, client_endpoint: format!("c{node}:1"), peer_endpoint: format!("p{node}:2") };
-    // A replica's id has its node's id in the upper 32 bits.
+    // A replica's id has its node's id in the upper 32 bits, as in `node << 32 | 1`.
     let ids: Vec<u64> = (1..=4).map(|node| node << 32 | 1).collect();
     let nodes: BTreeMap<u64, types::Member> = ids.iter().map(|id| (*id, member(id >> 32))).collect();
     let configs = vec![[ids[0], ids[1]].into(), [ids[1], ids[2]].into()];
@@ -97,8 +97,9 @@ fn rows_of_this_crate_are_read_and_written_the_same() {
     golden.assert_all_files_used();
 }
 
-/// Returns each kind of peer message with the name of its golden file. `order-` names are admin requests and replies,
-/// which [`wire`] documents. They have nothing to do with the orders of sales.
+/// Returns each kind of peer message with the name of its golden file. The field values are arbitrary. `order-` names
+/// are admin requests and replies, which `raft/proto/peer.proto` documents. They have nothing to do with the orders of
+/// sales.
 fn sample_peer_messages() -> Vec<(&'static str, Body)> {
     let log_id = |index| Some(wire::LogId { term: 7, index });
     let vote = Some(wire::Vote { term: 7, replica: 9 << 32 | 1, committed: true });

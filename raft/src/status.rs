@@ -51,7 +51,7 @@ pub struct GroupStatus {
     pub applied_index: u64,
     /// The number of entries that the local replica has yet to apply, or `None` if it is not catching up.
     pub entries_behind_if_catching_up: Option<u64>,
-    /// The last entry in the newest durable checkpoint.
+    /// The last entry in the newest checkpoint. The rows are durable up to it, so the log can be purged that far.
     pub checkpoint_index: u64,
     /// Time since that checkpoint, or since the replica was opened if that is later. `None` if no replica runs here.
     pub checkpoint_age: Option<Duration>,

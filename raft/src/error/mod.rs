@@ -175,10 +175,10 @@ pub enum Error {
     MemberOfEarlierCluster {
         dir: PathBuf,
         node: u64,
-        /// The node that called.
+        /// The node of that cluster that contacted this one.
         peer: u64,
     },
-    /// The node would run out of files within a few checkpoints.
+    /// The limit on open files is so low that the node would reach it within a few checkpoints of its store.
     #[error(
         "the limit of open files is {limit}, but {replicas} replicas need at least {needed}; \
          raise LimitNOFILE= or `ulimit -Hn`"

@@ -75,7 +75,6 @@ fn fuzz_peer_message(bytes: &[u8]) -> bool {
 
 fn fuzz_membership(bytes: &[u8]) -> bool {
     let mut is_valid = false;
-    // `decode_membership` and `encode_membership` decode and encode the log's format.
     if let Ok(members) = crate::log::decode_membership(bytes) {
         is_valid = true;
         let mut written = Vec::new();

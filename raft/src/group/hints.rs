@@ -1,4 +1,5 @@
-//! Stores the newest leader hint about a group, and follows it while no usable replica is on this node.
+//! Stores the newest leader hint about a group, and follows it while this node has no *usable* replica: one that has
+//! received the group's data, and is still a member.
 //!
 //! A hint is a leader's announcement of its term and its group's members. A node without a replica gets no Raft
 //! messages, so it needs hints to know where to forward calls.

@@ -400,7 +400,8 @@ impl GroupInner {
             let index = *self.applied_index.borrow();
             let reason = reason.to_owned();
             replica.rows.progress.record_failure(&ReplicaFailure::Halt(Halt { index, reason }));
-            // The supervisor notices that the core ended and marks the group as halted.
+            // The task that supervises the replica notices that openraft's core has ended, and marks the group as
+            // halted.
             replica.stop_openraft_core().await;
         }
         .boxed()

@@ -71,6 +71,7 @@ impl GroupInner {
             // The entry on which a replica halted is recorded with the membership of that time.
             Err(_) => self.skipped_entries.halting_entry()?.membership,
         };
+        // A membership without a log id is the empty one of a replica that has not received any yet.
         membership.log_id().is_some().then_some(membership)
     }
 

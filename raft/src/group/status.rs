@@ -19,8 +19,8 @@ impl GroupInner {
 
     /// See [`Group::has_live_leader`](crate::Group::has_live_leader).
     pub(crate) fn has_live_leader(&self) -> bool {
-        // A replica is not usable while it is being filled, or if it may have been removed. A node without a usable one
-        // relies on hints, the announcements that leaders send to all nodes.
+        // A node may have no replica, or one that is still being filled or may have been removed. It then relies on
+        // hints, the announcements that leaders send to all nodes.
         let follows_hints =
             || matches!(self.health(), Health::NoReplica | Health::Running) && !self.has_usable_replica();
         self.has_quorum_or_leader_contact() || (self.fresh_leader_hint().is_some() && follows_hints())
@@ -45,6 +45,7 @@ impl GroupInner {
             }
             _ => None,
         };
+        // `election_max` is the longest election timeout.
         silence.is_some_and(|silence| silence < self.timing.election_max)
     }
 
@@ -76,6 +77,7 @@ impl GroupInner {
         status.last_index = raft_metrics.last_log_index.unwrap_or(0);
         status.committed_index = raft_metrics.cluster_committed.map_or(0, |id| id.index);
         status.purged_index = raft_metrics.purged.map_or(0, |id| id.index);
+        // A checkpoint is a flush of the rows, after which older log entries can be purged.
         status.checkpoint_index = replica.rows.progress.checkpoint_index();
         status.checkpoint_age = Some(replica.rows.progress.bytes_and_time_since_checkpoint().1);
         let membership = raft_metrics.membership_config.membership();

@@ -51,10 +51,12 @@ pub(crate) async fn transfer_leadership(group: &GroupInner, to: u64) -> Result<(
         )));
     }
     group.last_transfer_term.fetch_max(raft_metrics.vote.leader_id.term, Ordering::SeqCst);
-    // `trigger()` is openraft's handle for manual actions, and has nothing to do with the scheduler's triggers.
+    // `trigger()` is openraft's handle for manual actions, and has nothing to do with the scheduler's triggers. The
+    // gate closes when the replica stops, so that no call reaches a stopped openraft task.
     let started = replica.core_shutdown_gate.run_unless_closed(replica.raft.trigger().transfer_leader(target)).await;
     started.map_err(|e| ChangeError::Unavailable(e.to_string()))?;
     let mut leadership = group.leadership.subscribe();
+    // Twice the longest election timeout.
     let transfer_timeout = group.timing.election_max * 2;
     let target_leads = leadership.wait_for(|current| current.leader.as_ref().is_some_and(|leader| leader.node == to));
     let has_succeeded = tokio::time::timeout(transfer_timeout, target_leads).await.is_ok_and(|outcome| outcome.is_ok());

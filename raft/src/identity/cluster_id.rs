@@ -12,10 +12,10 @@ use crate::types::Member;
 pub(crate) const FILE: &str = "CLUSTER";
 
 /// The file that a node writes if it bootstraps a new cluster and then learns that an earlier cluster counts it as a
-/// member. It names the peer that called, and blocks later starts: otherwise a service manager would restart the node,
-/// which would acknowledge writes until a peer called again.
+/// member. It names the node of that cluster that has contacted this one, and blocks later starts: otherwise a service
+/// manager would restart the node, which would acknowledge writes until the next such contact.
 pub(crate) const CONFLICT_FILE: &str = "CONFLICT";
-/// Follows the id in the file of a node that took part in the bootstrap.
+/// Follows the id in the file of a *founder*: a node that took part in the bootstrap.
 const FOUNDER_SUFFIX: &str = " founder";
 
 /// This node's knowledge of its cluster's id. The id 0 stands for none, in the file and on the wire too.

@@ -1,9 +1,10 @@
 //! The identity of a data directory: its owner (the cluster and node that it was created for), whether it is complete,
 //! and the replicas from which this node has received messages, which the file `HEARD` lists.
 //!
-//! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was
-//! lost or is on an unmounted volume. A node that started without that part would forget its votes and acknowledged
-//! entries.
+//! `NODE` names the owner and is written last. If it exists, everything else existed too, so a missing part was lost or
+//! is on an unmounted volume. A node that started without that part would forget its votes and acknowledged entries.
+//!
+//! `cluster_id` stores the id of the cluster, and `counters` detects a directory that was replaced with an older copy.
 
 pub(crate) mod cluster_id;
 pub(crate) mod counters;

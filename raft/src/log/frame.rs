@@ -75,7 +75,7 @@ impl Frame<'_> {
     }
 }
 
-/// Appends a record to `buf`. `body` writes what follows the head, and `seed` is the segment's initial checksum state.
+/// Appends a record to `buf`. `body` writes the record's body, and `seed` is the segment's initial checksum state.
 pub fn append_record(
     buf: &mut Vec<u8>,
     seed: &Hasher,

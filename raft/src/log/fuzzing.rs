@@ -1,7 +1,8 @@
 //! Fuzz targets of the log: record bodies, logs of arbitrary records, and whole segment files. Each returns whether its
 //! input was valid, and panics on a bug.
 //!
-//! A group's *marks* are its vote and its log positions.
+//! A *segment* is one file of the log. It begins with a fixed-size *preamble*, followed by a *header* record with each
+//! group's *marks*: its vote and its log positions.
 
 use std::any::Any;
 use std::collections::BTreeMap;

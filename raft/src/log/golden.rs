@@ -44,7 +44,6 @@ fn sample_entries() -> [(&'static str, Entry); 3] {
 fn records_are_read_and_written_the_same() {
     let mut golden = golden_folder("log");
     let seed = Hasher::new_with_initial(0x0123_4567);
-    // `golden.bytes` asserts that the current encoding equals the golden file, and returns the file's bytes.
     let mut check = |name: &str,
                      group_id: u32,
                      kind: RecordKind,
@@ -92,7 +91,6 @@ fn records_are_read_and_written_the_same() {
         frame::put_optional_log_id(buf, Some(&id));
     });
     check("forget", 5, RecordKind::RemoveGroup, Some(Record::RemoveGroup), &|_| ());
-    // Asserts that every golden file of the folder was used.
     golden.assert_all_files_used();
 }
 
@@ -108,10 +106,11 @@ fn the_beginning_of_a_segment_is_read_and_written_the_same() {
     // Segment 3, whose predecessor ends at the offset 0x1234.
     let (segment, end) = Segment::create(&FileIo, dir.path(), (spare, file), 3, 0x1234, groups).unwrap();
     let current_bytes = std::fs::read(&segment.path).unwrap();
-    // Unlike `golden.bytes`, this returns the golden file without comparing it.
+    // The current bytes are only used to record a new file.
     let golden_bytes = golden.recorded_bytes("begin", &current_bytes[..end as usize]);
     let mask_random_bytes = |bytes: &[u8]| {
         let mut bytes = bytes[..end as usize].to_vec();
+        // The nonce, the preamble's checksum and the header record's checksum.
         [16..24, 40..44, 64..68].into_iter().for_each(|range: std::ops::Range<usize>| bytes[range].fill(0));
         bytes
     };

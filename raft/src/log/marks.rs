@@ -89,6 +89,7 @@ struct VoteRecord {
     term: u64,
     #[prost(uint64, tag = "2")]
     voted_for: u64,
+    /// Whether a majority has granted the vote.
     #[prost(bool, tag = "3")]
     committed: bool,
 }

@@ -191,7 +191,6 @@ impl Log {
         config.check()?;
         let dir = dir.as_ref();
         let io: Arc<dyn LogIo> = Arc::from(io);
-        // Listing creates the directory if it does not exist.
         io.list(dir).map_err(Error::io("list", dir))?;
         let lock = io
             .try_lock_dir(dir)

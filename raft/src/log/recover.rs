@@ -126,6 +126,7 @@ impl Replay {
     /// Checks that every live entry was found.
     pub fn check_no_entry_missing(&self) -> Result<(), Error> {
         for (group_id, (marks, locations)) in &self.groups {
+            // Entries that the first header lists stay `UNWRITTEN` until the replay finds a record of them.
             let missing = |i: &u64| locations.get(*i).is_none_or(|location| location == RecordLocation::UNWRITTEN);
             if let Some(index) = (marks.first_index..marks.next_index()).find(missing) {
                 let purged = marks.purged.map(|id| id.index);
@@ -136,7 +137,8 @@ impl Replay {
         Ok(())
     }
 
-    /// Replays one segment. `recorded_end` is its end as recorded by the next segment, or `None` for the last segment.
+    /// Replays one segment: a fixed preamble, a header record with the marks of all groups, and then the other records.
+    /// `recorded_end` is its end as recorded by the next segment, or `None` for the last segment.
     pub fn replay_segment(&mut self, segment: &Segment, recorded_end: Option<u64>) -> Result<SegmentContent, Error> {
         let corrupt = |offset: usize, reason: String| {
             Err(Error::Corrupt { path: segment.path.clone(), offset: offset as u64, reason })

@@ -3,7 +3,8 @@
 //! Requests accumulate while a sync runs, so batches grow when the disk is slow. There is no timer.
 //!
 //! A *segment* is one file of the log, and a group's *marks* are its vote and log positions. An entry is *live* until
-//! its group purges or truncates it, or until `RemoveGroup` removes the whole group from the log.
+//! its group purges or truncates it, or until `RemoveGroup` removes the whole group from the log. A `crash::point` is a
+//! place where tests can kill the process; it does nothing in production builds.
 //!
 //! ```text
 //! take a batch -> encode -> write -> sync -> record the locations -> reply -> shrink the cache, delete old segments
@@ -28,7 +29,8 @@ use crate::error::log::Error;
 
 /// Most bytes taken from the queue for one write.
 const BATCH_BYTES_MAX: usize = 8 << 20;
-/// Bytes copied for one [`WriteOp::CopyForScrub`], which delays the next write.
+/// The bytes of live entries that one [`WriteOp::CopyForScrub`] copies out of a segment that a scrub must delete. The
+/// limit is small, because copying delays the next write.
 const SCRUB_COPY_BYTES: u64 = 1 << 20;
 /// The size of the entry cache is checked each time that its budget, divided by this, has been written.
 const CACHE_CHECK_DIVISOR: usize = 1024;
@@ -383,6 +385,7 @@ impl Writer {
                     break;
                 }
                 let body = segment.read_record_body(group_id, old).map_err(Error::io("read", &segment.path))?;
+                // `Rewrite` marks the record as a copy of an entry, and not as a new append.
                 let new = self.encode_record(group_id, RecordKind::Rewrite, &|buf| buf.extend_from_slice(&body))?;
                 bytes += u64::from(new.bytes);
                 moved.push((group.clone(), index, old, new));

@@ -1,5 +1,6 @@
 //! The sending side of openraft's network: pipelined appends on the log lane, and small requests on the control lane. A
-//! lane is a separate connection to a peer for one kind of traffic.
+//! lane is a separate connection to a peer for one kind of traffic. A [`PeerLink`] carries one lane, and reconnects on
+//! demand.
 //!
 //! A **session** is one stream of appends to one replica. Many sessions share a connection, and the receiver keeps the
 //! order within each.
@@ -210,7 +211,8 @@ async fn await_reply(timeout: Timeout<TypeConfig>, response: PendingReply) -> Re
     frame.map_err(|_| RPCError::Timeout(timeout))?.map_err(unreachable_error)
 }
 
-/// Records the sender of a reply and returns its body.
+/// Returns the body of a reply. First records its sender on disk, so that this node can later tell a replica that has
+/// lost its disk from a new one.
 fn reply_body(host: &dyn Host, frame: Frame) -> Result<Body, RPCError<TypeConfig>> {
     match frame.body {
         Some(Body::Refusal(refusal)) => Err(unreachable_error(Unreachable(refusal.reason))),
@@ -370,7 +372,8 @@ impl RaftNetworkV2<TypeConfig> for ReplicaClient {
             .factory
             .replicas_being_filled
             .begin_attempt(self.target_replica_id, snapshot.meta.last_log_id.map_or(0, |id| id.index));
-        // Only the steps have timeouts. One for the whole transfer would restart a large snapshot forever.
+        // Only the single stages of a transfer have timeouts. One for the whole transfer would restart a large snapshot
+        // forever.
         let sent = tokio::select! {
             closed = cancel => return Err(closed.into()),
             () = transfer.wait_until_abandoned() => return Err(failed(COPY_PAUSED)),

@@ -18,7 +18,7 @@ use tonic::transport::server::Connected;
 use super::log_throttle::LogThrottle;
 use super::transport::{AcceptedConnection, Transport};
 
-/// Most connections from one node, plus one per partition for snapshots.
+/// Most connections from one node. The limit also allows one more per partition, for snapshots.
 const CONNECTIONS_MAX: usize = 8;
 /// Most concurrent handshakes. Another one aborts the oldest, so that idle connections cannot lock out real nodes.
 const HANDSHAKES_MAX: usize = 256;

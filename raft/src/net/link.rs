@@ -161,7 +161,7 @@ pub(super) fn membership_claim(member: &Member) -> String {
 pub(crate) struct PeerLinks {
     dialer: Dialer,
     links: Mutex<HashMap<(u64, String, TrafficLane), Arc<PeerLink>>>,
-    /// The connections of the query lane, by peer and address.
+    /// The separate connections for queries, by peer and address.
     query_clients: Mutex<HashMap<(u64, String), PeerClient<Channel>>>,
     pub(crate) announced_addresses: AnnouncedAddresses,
     stop: CancellationToken,
@@ -198,7 +198,8 @@ impl PeerLinks {
             .clone()
     }
 
-    /// Returns the time since the node last replied on any lane, or since the first request if it never did.
+    /// Returns the time since the node last replied on the log or control lane, or since the first request if it never
+    /// did.
     pub(crate) fn time_since_last_reply(&self, node: u64, address: &str) -> Duration {
         let links = self.links.lock();
         let lanes = [TrafficLane::Log, TrafficLane::Control].map(|lane| links.get(&(node, address.to_owned(), lane)));
@@ -210,7 +211,7 @@ impl PeerLinks {
         self.links.lock().values().for_each(|link| link.commit_beat.send_now());
     }
 
-    /// Returns the query lane to a node at an address. It connects on demand.
+    /// Returns the client for queries to a node at an address. It connects on demand.
     pub(super) fn query_client(&self, node: u64, address: &str) -> Result<PeerClient<Channel>, String> {
         let mut queries = self.query_clients.lock();
         let key = (node, address.to_owned());
@@ -430,7 +431,7 @@ impl From<ConnectError> for String {
     }
 }
 
-/// Tests whether a new connection to the member succeeds, including the admission check.
+/// Tests whether a new connection to the member succeeds, including the handshake check.
 pub(crate) fn probe<'a>(dialer: &'a Dialer, to: &'a Member, timeout: Duration) -> BoxFuture<'a, Result<(), CallError>> {
     Box::pin(async move {
         match tokio::time::timeout(timeout, connect(dialer, to.node, &to.peer_endpoint)).await {
@@ -442,7 +443,7 @@ pub(crate) fn probe<'a>(dialer: &'a Dialer, to: &'a Member, timeout: Duration) -
     })
 }
 
-/// Connects to a peer, and checks its admission.
+/// Connects to a peer, and runs the handshake check.
 pub(super) async fn connect(dialer: &Dialer, node: u64, address: &str) -> Result<PeerClient<Channel>, ConnectError> {
     // The channel must not reconnect by itself: it could reach a process that was never checked.
     let mut unused_attempt = Some((dialer.clone(), address.to_owned()));

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of subjects that are logged per interval. A subject is the key by which lines count as repeats.
+/// The maximum number of distinct keys that are logged per interval. Lines with the same key count as repeats.
 const SUBJECTS_MAX: usize = 64;
 
-/// When each subject was last logged.
+/// When a line with each key was last logged.
 #[derive(Debug, Default)]
 pub(super) struct LogThrottle(Mutex<HashMap<String, Instant>>);
 
 impl LogThrottle {
-    /// Returns whether a line about `subject` may be logged now.
+    /// Returns whether a line with this key may be logged now, and if so, records it as logged.
     pub(super) fn should_log(&self, subject: &str, now: Instant) -> bool {
         let mut logged = self.0.lock();
         logged.retain(|_, at| now.duration_since(*at) < INTERVAL);

@@ -4,7 +4,8 @@
 //! Each lane has its own connections, so that heartbeats and votes never wait behind bulk data.
 //!
 //! `link` opens the connections to peers, and `incoming` accepts theirs. `client` sends Raft messages, and `server`
-//! passes them to their replicas. `coalesce` lets the messages of several groups share one write.
+//! passes them to their replicas. `coalesce` lets the messages of several groups share one write. `log_throttle` limits
+//! repeated log lines, and has nothing to do with the Raft log.
 
 mod addresses;
 pub(crate) mod bandwidth;

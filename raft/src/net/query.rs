@@ -1,6 +1,6 @@
 //! Sends queries: requests of the application that may be slow or have large responses. They use a separate connection
-//! to the peer, the *query lane*. Each query is a stream of its own on it, so queries do not wait for each other, and
-//! dropping one cancels it at the peer.
+//! to the peer. Each query is a stream of its own on it, so queries do not wait for each other, and dropping one
+//! cancels it at the peer.
 
 use bytes::Bytes;
 use futures::FutureExt;

@@ -1,7 +1,10 @@
 //! The peer server. It passes each frame to the replica that the frame names.
 //!
-//! Peers use a separate connection, or **lane**, for each kind of traffic. A replica's **core** is the main task of its
-//! openraft instance. Calls reach it through the `core_shutdown_gate`, which closes before the replica stops.
+//! Peers use a separate connection, or **lane**, for each kind of traffic. A **session** is one stream of appends from
+//! a leader to a replica. A frame's `from` and `to` are ids of replicas, not of nodes.
+//!
+//! A replica's **core** is the main task of its openraft instance. Calls reach it through the `core_shutdown_gate`,
+//! which closes before the replica stops.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -69,6 +72,7 @@ impl<H: Host> Server<H> {
         let numeric_header = |key: &str| request.metadata().get(key).and_then(|v| v.to_str().ok()?.parse::<u64>().ok());
         let node = numeric_header(link::NODE_ID_HEADER)
             .ok_or_else(|| Status::invalid_argument("the caller sent no node id"))?;
+        // The caller states which member, by id and address, it believes that it is calling.
         let claimed = request.metadata().get_bin(link::MEMBERSHIP_CLAIM_HEADER).and_then(|v| v.to_bytes().ok());
         let counts_us_as_member =
             claimed.is_some_and(|claimed| claimed == link::membership_claim(self.host.own_member()));

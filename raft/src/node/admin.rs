@@ -36,6 +36,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
         Action::Heard(replica) => {
             yes_no(node.data_directory.has_heard_from_node(crate::types::node_of_replica(replica)))
         }
+        // Asks whether this node is willing to lead the group.
         Action::MayLead(_) => {
             // A leader serves nothing until it has applied its backlog.
             let is_fit =
@@ -92,6 +93,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             let (view, confirmed) = placement::describe(&group).await;
             AdminReply { group: view.map(|view| view.to_wire(partition)), ..into_reply(confirmed) }
         }
+        // A replica that is being reopened (`Rebuilding`) counts, but a halted one does not.
         Action::HasReplica(id) => yes_no(
             group.running_replica().map_or_else(|_| group.health() == Health::Rebuilding, |replica| replica.id == id),
         ),
@@ -102,6 +104,7 @@ async fn execute(node: Arc<NodeInner>, partition: u32, request: wire::AdminReque
             node.directory_counters.merge(theirs);
             reply(AdminResult::Ok, "")
         }
+        // Asks whether this node bootstraps the same cluster as the sender.
         Action::Bootstrap(theirs) => into_reply(founding::check_same_bootstrap_layout(&node, theirs)),
     }
 }

@@ -1,4 +1,4 @@
-//! Divides the write buffers and the open files among the replicas that are on this node.
+//! Divides the write buffers and the open files among the stores on this node. A store is a replica's RocksDB database.
 
 use std::sync::Arc;
 use std::time::Duration;

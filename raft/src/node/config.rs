@@ -42,12 +42,12 @@ pub struct Config {
     /// The most bytes per second of all snapshots that this node sends to learners, such as the new replicas of a move.
     /// Default 0, which means no limit; otherwise at least 64 KiB.
     pub snapshot_bytes_per_second: u64,
-    /// How long an initial member with an empty directory waits for a call from a cluster that counts it as a member
-    /// already, before it bootstraps. Default 0.
+    /// How long an initial member with an empty directory waits before it bootstraps a new cluster. In that time, an
+    /// existing cluster that already lists it as a member can contact it. Default 0.
     pub wait_before_bootstrap: Duration,
     /// The transport for peer connections. Default: plain TCP.
     pub transport: Arc<dyn Transport>,
-    /// The check of peers. Default: none, so every node of the cluster is accepted.
+    /// A check of the peer of each new connection. Default: none, so every node of the cluster is accepted.
     pub handshake_check: Option<Arc<dyn HandshakeCheck>>,
 }
 
@@ -110,7 +110,8 @@ fn check_timing(timing: &Timing) -> Result<(), Error> {
         let reason = format!("{:?} is not between {min:?} and {max:?}", timing.heartbeat);
         return refuse("timing.heartbeat", reason);
     }
-    // The follower lease is the time after a leader's message in which a follower neither votes nor starts an election.
+    // `election_min` and `election_max` bound the election timeout. The follower lease is the time after a leader's
+    // message in which a follower neither votes nor starts an election.
     let lowest_election_min = timing.follower_lease() + timing.heartbeat * 5 / 2;
     if timing.election_min < lowest_election_min {
         let reason = format!(

@@ -55,9 +55,12 @@ pub(crate) struct NodeInner {
     pub(crate) peer_links: Arc<PeerLinks>,
     pub(crate) groups: Vec<Arc<GroupInner>>,
     pub(crate) raft_config: Arc<RaftConfig>,
+    /// The schedule of the node's periodic ticks, at which it sends heartbeats.
     pub(crate) ticker: Ticker,
     pub(crate) machine_factory: MachineFactory,
+    /// The log that all partitions share. `None` after shutdown.
     pub(crate) log: Mutex<Option<Arc<Log>>>,
+    /// The application's handler of requests between nodes. `None` while the node starts.
     pub(crate) call_handler: RwLock<Option<Arc<dyn CallHandler>>>,
     pub(crate) fatal_error: watch::Sender<Option<String>>,
     /// While set, this node avoids leadership: during a shutdown, or for as long as an operator wants.
@@ -68,7 +71,7 @@ pub(crate) struct NodeInner {
     pub(crate) spare_disk_bytes: AtomicU64,
     /// Whether this node is fit and willing to lead, as the application reports it.
     pub(crate) willingness_to_lead: watch::Sender<WillingnessToLead>,
-    /// Whether another node has reported a membership without this one. See `removal`.
+    /// Whether another node has reported a membership without this one. See the module `removal`.
     pub(crate) is_removal_reported: AtomicBool,
     /// For each partition, the node that an operator has chosen to lead it, or 0 for none.
     pub(crate) pinned_leaders: Vec<AtomicU64>,
@@ -127,7 +130,7 @@ impl NodeInner {
         });
     }
 
-    /// Starts a replica on open rows. The caller puts it into its group.
+    /// Starts a replica on its opened store, `rows`. The caller puts it into its group.
     pub(crate) async fn start_replica(
         self: &Arc<Self>,
         group: &GroupInner,
@@ -295,7 +298,7 @@ impl NodeInner {
             running.stop().await;
             closed = Some(running.rows.store().wait_until_closed());
         }
-        // The replica may have published its state until it stopped.
+        // Set this again, because the replica may have overwritten its health before it stopped.
         group.set_replica_and_health(None, Health::NoReplica);
         group.applied_index.send_replace(0);
         metrics::reset_replica_gauges(partition);

@@ -8,6 +8,7 @@
 //! - `budgets`: divides the write buffers and open files among the replicas.
 //! - `purge`: deletes the log entries that are no longer needed.
 //! - `skip`: the agreement to skip an entry that halts the replicas.
+//! - `threads`: Raft's own runtime, and the pool that applies entries.
 
 pub(crate) mod admin;
 pub(crate) mod budgets;
@@ -79,7 +80,7 @@ impl<M: StateMachine> Node<M> {
     /// Opens the data directory, the log and the groups in it, and serves peers on `listener`.
     ///
     /// `machine` creates the state machine of a partition, at startup and whenever a failed replica is reopened.
-    /// Returns when every local replica is running. A node with an empty directory waits for [`init`](Self::init), or
+    /// Returns when every local replica is running. A node with an empty directory waits for [`Self::bootstrap`], or
     /// for a leader to add it. A group whose state machine cannot read its stored state stays halted; see
     /// [`group_statuses`](Self::group_statuses).
     pub async fn open(
@@ -101,7 +102,7 @@ impl<M: StateMachine> Node<M> {
         self.on_own_runtime(self.inner.clone().bootstrap(members.to_vec(), None)).await
     }
 
-    /// Like [`init`](Self::init), but partition p has replicas only on the nodes `voters[p]`. Partition 0 also gets a
+    /// Like [`Self::bootstrap`], but partition p has replicas only on the nodes `voters[p]`. Partition 0 also gets a
     /// learner on every other member.
     ///
     /// Every member must be called with the same arguments, and waits until it has compared them with all others. After
@@ -111,8 +112,8 @@ impl<M: StateMachine> Node<M> {
     }
 
     /// Fails if this initial member has lost its data, as soon as one of the other members knows that, even if the rest
-    /// are down. This is the first check of [`init`](Self::init), for a caller that must wait for the other members
-    /// before it can call `init`.
+    /// are down. This is the first check of [`Self::bootstrap`], for a caller that must wait for the other members
+    /// before it can bootstrap.
     pub async fn check_initial_member_data(&self, members: &[Member]) -> Result<(), Error> {
         self.on_own_runtime(cluster::founding::check_initial_member_data(self.inner.clone(), members.to_vec())).await
     }
@@ -265,7 +266,7 @@ impl<M: StateMachine> Node<M> {
             .send_if_modified(|current| std::mem::replace(current, willingness) != willingness);
     }
 
-    /// See [`Log::log_write_latency`](crate::log::Log::log_write_latency).
+    /// See [`Log::write_latency`](crate::log::Log::write_latency).
     pub fn log_write_latency(&self) -> Duration {
         self.inner.log_write_latency()
     }
@@ -333,9 +334,9 @@ impl<M: StateMachine> Node<M> {
     /// Skips an entry that halts the replicas of a partition: every member applies it as an empty entry. Returns those
     /// members. Halted replicas then reopen.
     ///
-    /// Fails if a member has applied the entry, if `digest` differs from the one in the halt reason, or if a majority
-    /// is still running. Every member except the `excluded_nodes` must respond. Works on any node. After an error, call
-    /// it again to continue.
+    /// Fails if a member has applied the entry, if `digest` (the CRC-32 of the entry's payload) differs from the one in
+    /// the halt reason, or if a majority is still running. Every member except the `excluded_nodes` must respond. Works
+    /// on any node. After an error, call it again to continue.
     pub async fn skip_entry(
         &self,
         partition: u32,

@@ -1,4 +1,5 @@
-//! Log purging. An entry is purged when a durable checkpoint contains it and no recently active follower needs it.
+//! Log purging. An entry is purged when a checkpoint, a durable copy of the replica's rows, contains it and no recently
+//! active follower needs it.
 //!
 //! For a follower, the log is kept up to a configured size. A [copy](crate::replica::copies) fills a replica from a
 //! snapshot and the entries after it. A purge would make it start again, so its log is kept as long as the disk allows.
@@ -32,7 +33,8 @@ const COPY_LOG_BYTES_MAX: u64 = 16 << 30;
 /// How long the log is kept for the receiver of a copy that has stopped responding.
 const COPY_SILENCE_MAX: Duration = Duration::from_secs(30);
 
-/// How long an urgent [scrub](crate::node::scrub) waits for a follower that has stopped responding.
+/// How long an urgent [scrub](crate::node::scrub) waits for a follower that has stopped responding. It then purges the
+/// log anyway, and that follower needs a snapshot.
 const URGENT_SCRUB_SILENCE_MAX: Duration = Duration::from_secs(10);
 
 /// Triggers checkpoints and purges until the node stops.
@@ -70,6 +72,7 @@ async fn checkpoint_and_purge(node: &NodeInner, group: &GroupInner, leading_sinc
     {
         return;
     }
+    // Each incarnation of the replica has its own group id in the shared log.
     let incarnation = replica.rows.current_file.lock().replicas_created;
     let Ok(stats) = node.log().map(|log| log.stats()) else { return };
     let pinned_bytes = stats.pinned_bytes.get(&log_group_id(group.partition, incarnation)).copied().unwrap_or(0);

@@ -77,6 +77,7 @@ impl NodeInner {
                 config,
                 data_directory,
                 cluster_id,
+                // Nodes exchange these counters to detect a data directory that was replaced with an older copy.
                 directory_counters: dialer.directory_counters.clone(),
                 store_resources,
                 peer_links: Arc::new(PeerLinks::new(dialer, stop.clone())),
@@ -157,7 +158,9 @@ impl NodeInner {
             }
         });
         node.tasks.spawn(old_copy_detector.run());
+        // Spreads the leaders across the nodes.
         node.tasks.spawn(balance::run(node.clone()));
+        // Sends the leaders' heartbeats, and decides when the other replicas may start an election.
         node.tasks.spawn(elections::run(node.clone()));
         // Announces a new address of this node, and writes changed addresses into memberships.
         node.tasks.spawn(addresses::run(node.clone()));
@@ -214,7 +217,7 @@ impl NodeInner {
         Ok(())
     }
 
-    /// See [`Node::init`](crate::Node::init).
+    /// See [`Node::bootstrap`](crate::Node::bootstrap).
     pub(crate) fn bootstrap(
         self: Arc<Self>,
         members: Vec<Member>,

@@ -51,7 +51,7 @@ pub struct RowScrub {
 }
 
 impl<M: StateMachine> Node<M> {
-    /// Returns how far a partition is scrubbed. Fails if it has a replica here that is not running. Blocks.
+    /// Returns how far a partition is scrubbed. Fails if it has a replica here that is not running. Blocks the thread.
     pub fn scrub_progress(&self, partition: u32) -> Result<ScrubProgress, String> {
         scrub_progress(&self.inner, partition)
     }
@@ -214,10 +214,12 @@ impl FileScrub {
         if let Some(file) = self.old_files.first() {
             return Err(format!("{} is still in use, such as by a backup or a copy to another node", file.display()));
         }
+        // Each successive replica of the partition has its own group in the shared log.
         let mut log =
             node.log().map_err(error_text)?.group(log_group_id(partition, self.current_file.replicas_created));
         let state = log.get_log_state().await.map_err(error_text)?;
         let is_log_purged = match self.current_file.replica_id {
+            // The log of a deleted replica must be empty.
             0 => state.last_log_id.is_none(),
             _ => state.last_purged_log_id.map_or(0, |id| id.index) >= self.rows_scrubbed_index,
         };
@@ -225,8 +227,8 @@ impl FileScrub {
     }
 }
 
-/// Lists what may still hold removed data: former rows, checkpoints, a partly received snapshot, and RocksDB files that
-/// are not part of the store.
+/// Lists what may still hold removed data: the directories of replaced stores, checkpoints, a partly received snapshot,
+/// and RocksDB files that are not part of the store.
 fn old_files(node: &NodeInner, partition: u32, current: &CurrentFile) -> Result<Vec<PathBuf>, String> {
     let mut files = node.group_dir(partition).other_data_dirs(current);
     if current.replica_id != 0 {

@@ -1,5 +1,5 @@
-//! The protocol by which members agree to skip an entry that halts them. The group has no leader then, so each member
-//! is asked directly.
+//! The protocol by which the members of a Raft group agree to skip a log entry that halts them. The group has no leader
+//! then, so each member is asked directly.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Makes every member skip `entry`, which is named by its index and digest, and returns the ids of those members. Only
-/// the `lost_nodes` may fail to respond.
+/// the `lost_nodes`, which the operator has declared as lost, may fail to respond.
 pub(crate) async fn skip_on_all_members(
     node: &Arc<NodeInner>,
     partition: u32,
@@ -122,7 +122,7 @@ async fn reopen(node: &Arc<NodeInner>, group: &Arc<GroupInner>, entry: EntryName
     }
     let group_dir = node.group_dir(group.partition);
     match group_dir.read_current_file().map_err(|error| error.to_string())? {
-        // Replica id 0 means that the replica was deleted.
+        // The file `CURRENT` identifies this node's replica. Replica id 0 means that the replica was deleted.
         Some(current) if current.replica_id != 0 => {
             node.open_replica(group, group_dir, current).await.map_err(|error| error.to_string())
         }

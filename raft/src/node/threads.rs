@@ -28,7 +28,8 @@ impl Threads {
         let count = caller.map_or(count, |caller| count.min(caller.metrics().num_workers()));
         let runtime =
             Builder::new_multi_thread().worker_threads(count).thread_name(RAFT_THREAD_NAME).enable_all().build()?;
-        // Only its blocking threads are used. A group runs one job at a time, so none waits for a thread.
+        // Only the blocking threads of this runtime are used. A Raft group runs one apply job at a time, so with one
+        // thread per partition no job waits for a thread.
         let appliers =
             Builder::new_current_thread().max_blocking_threads(PARTITIONS_MAX as usize).thread_name("apply").build()?;
         let handle = runtime.handle().clone();

@@ -1,8 +1,10 @@
 //! Implements openraft's `RaftStateMachine` on top of the [`Applier`]. The store also serves as the snapshot.
 //!
-//! When openraft asks for a new snapshot, [`CheckpointBuilder`] only flushes the store. A RocksDB checkpoint directory
-//! ([`CheckpointDir`]) is created when another replica needs the files. `crash::point` marks the places where tests can
-//! kill the process.
+//! When openraft asks for a new snapshot, [`CheckpointBuilder`] only flushes the store. [`ReplicaProgress`] and the
+//! metrics call that flush a *checkpoint*. A RocksDB checkpoint directory ([`CheckpointDir`]) is different: it is
+//! created only when another replica needs the files.
+//!
+//! `crash::point` marks the places where tests can kill the process.
 
 use std::io;
 use std::path::PathBuf;
@@ -26,8 +28,8 @@ use crate::{crash, metrics};
 const CHUNK_ENTRIES: usize = 256;
 const CHUNK_BYTES: usize = 8 << 20;
 
-/// The compaction filter of the current state machine. A restart of the replica replaces the state machine but keeps
-/// the store open.
+/// The compaction filter of the current state machine, which returns true for rows to drop. A restart of the replica
+/// replaces the state machine but keeps the store open.
 #[derive(Clone, Default)]
 pub(crate) struct ReplaceableFilter(Arc<RwLock<Option<CompactionFilter>>>);
 
@@ -167,7 +169,7 @@ impl Drop for CheckpointDir {
 
 /// The snapshot type that openraft passes around.
 pub(crate) enum SnapshotData {
-    /// This replica's own rows. A checkpoint is created only when they must be sent.
+    /// This replica's own rows. A checkpoint directory is created only when they must be sent.
     Own {
         rows: Arc<ReplicaRows>,
         /// Keeps the log entries that the receiver needs after the snapshot.

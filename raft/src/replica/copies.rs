@@ -1,5 +1,5 @@
-//! The copies that a leader makes of its rows. A copy is a snapshot and the log entries after it, and lasts until its
-//! receiver has caught up.
+//! Tracks how a leader copies its rows to other replicas. A *copy* is a snapshot and the log entries after it, and
+//! lasts until its receiver has caught up.
 //!
 //! The leader keeps the log for a copy, so that one snapshot is enough. A copy fails if that log outgrows the disk, or
 //! if its transfer breaks repeatedly. If the copy was to move a partition to another node, the move then fails with
@@ -36,7 +36,7 @@ pub struct CopyStatus {
     pub failure: Option<String>,
 }
 
-/// The copies of one replica, by the id of the receiving replica.
+/// The copies that one leader sends, by `target`: the id of the receiving replica.
 #[derive(Default)]
 pub(crate) struct ReplicasBeingFilled(Mutex<BTreeMap<u64, CopyState>>);
 
@@ -61,7 +61,7 @@ enum CopyStage {
 }
 
 struct Sending {
-    /// The last entry that the receiver will be known to have.
+    /// The last log index that the snapshot covers.
     index: u64,
     /// Cancelled when this attempt is no longer the current one.
     ended: CancellationToken,
@@ -105,7 +105,7 @@ impl ReplicasBeingFilled {
         self.0.lock().iter().filter_map(index).collect()
     }
 
-    /// Stops the transfer and the appends to `target` for a while, and releases the log that it needs.
+    /// Stops the transfer and the appends to `target` for a while, and stops keeping the log for it.
     pub(crate) fn fail_and_pause(&self, target: u64, reason: String, now: Instant) {
         self.0.lock().entry(target).or_default().fail_and_pause(reason, now);
     }

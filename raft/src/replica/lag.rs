@@ -29,7 +29,9 @@ struct LagState {
     is_behind: bool,
     /// The newest term whose leader has reported an up-to-date commit index, or 0 before the first.
     term: u64,
+    /// The highest index that this replica is known to have to apply.
     newest_target_index: u64,
+    /// When such an index was last reported, even an unchanged one.
     last_report_at: Option<Instant>,
     /// The last index that the leader knows to be stored here, and when it said so.
     confirmed_by_leader: Option<(u64, Instant)>,

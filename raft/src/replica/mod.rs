@@ -3,8 +3,13 @@
 //! The **core** is openraft's task. A new replica starts empty, and is **filled** once it has applied the entry that
 //! gave it its final role: voter, or any member in partition 0.
 //!
-//! `adapter` implements openraft's state machine trait. `progress` has the state that a replica's parts share, such as
-//! its last checkpoint and the reason for a failure. `uptime` is the clock of the leader lease.
+//! - `adapter` implements openraft's state machine trait, and `apply` applies the entries on the threads of `pool`.
+//! - `barrier` confirms the leadership for linearizable reads.
+//! - `copies` tracks the replicas that a leader is filling from a snapshot.
+//! - `gate` keeps calls away from a core that is stopping.
+//! - `lag` measures how far the replica is behind its leader.
+//! - `progress` has the state that a replica's parts share, such as its last checkpoint and the reason for a failure.
+//! - `uptime` is the clock of the leader lease.
 
 pub(crate) mod adapter;
 pub(crate) mod apply;
@@ -128,6 +133,8 @@ impl RunningReplica {
             Error::from(failure)
         })?;
         applier.publish_applied_index(rows.store().applied_state()?.applied_index());
+        // The file `CURRENT` names this replica. It also counts the replicas that the directory has held, each of which
+        // has its own group in the shared log.
         let current_file = rows.current_file.lock().clone();
         let mut log = parameters
             .log
@@ -236,6 +243,7 @@ impl RunningReplica {
         let stored = flushed
             .or_else(|| self.rows.progress.applied_state_at_last_checkpoint().last_applied)
             .map_or(0, |id| id.index);
+        // Entries count towards a majority only when the leader knows that they are stored here.
         let confirmed = self.lag.index_confirmed_by_leader(now).filter(|_| self.is_reopened).unwrap_or(stored);
         let reached_index = if is_elected_leader(&raft_metrics) { applied } else { applied.min(stored).min(confirmed) };
         // A leader needs a moment to find a restarted replica.
@@ -310,6 +318,7 @@ impl RunningReplica {
             return None;
         }
         let last = self.raft.data_metrics().borrow_watched().last_log;
+        // `false`: the vote is not granted.
         Some(VoteResponse::new(self.current_vote(), last, false))
     }
 

@@ -24,7 +24,7 @@ struct ProgressState {
     bytes_at_checkpoint: u64,
     /// The index and creation time of recent checkpoints, oldest first.
     checkpoints: VecDeque<(u64, Instant)>,
-    /// Bytes applied since the start.
+    /// The bytes applied since the replica's store was opened.
     bytes_applied_since_start: u64,
     /// For each hold by its id: the index above which entries stay, and its expiry once it has been dropped.
     holds: BTreeMap<u64, (u64, Option<Instant>)>,
@@ -70,7 +70,7 @@ impl ReplicaProgress {
         self.inner.lock().bytes_applied_since_start += bytes;
     }
 
-    /// Returns the bytes applied since the start.
+    /// Returns the bytes applied since the replica's store was opened.
     pub(crate) fn bytes_applied_since_start(&self) -> u64 {
         self.inner.lock().bytes_applied_since_start
     }

@@ -1,4 +1,5 @@
-//! The clock of the leader lease. Unlike the monotonic clock, `CLOCK_BOOTTIME` keeps running during a suspend.
+//! The clock of the leader lease: the time after a majority's acknowledgement in which no other leader can be elected.
+//! Unlike the monotonic clock, `CLOCK_BOOTTIME` keeps running while the machine is suspended.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The groups of a restored cluster.
+//! The members and voters of each Raft group in a restored cluster.
 
 use std::collections::BTreeMap;
 

@@ -32,7 +32,8 @@ pub use source::{PartitionSource, StoppedNodeDataDir};
 const CREATED_NAMES: [&str; 9] =
     ["NODE", "NODE.tmp", "HEARD", "LOCK", "REPLICAS", "REPLICAS.tmp", "audit", "log", "state"];
 
-/// A data directory under construction. If it is dropped before [`finish`](Self::finish), the directory is emptied.
+/// A data directory under construction. If it is dropped before it is [finished](Self::finish_with_layout), the
+/// directory is emptied.
 pub struct RestoreTarget {
     config: Config,
     store_resources: StoreResources,
@@ -105,8 +106,8 @@ impl RestoreTarget {
         self.finish_with_layout(term, stores, &layout)
     }
 
-    /// Works like [`finish`](Self::finish), for one of several nodes that restore the same rows. Deletes the copies of
-    /// the partitions that belong to other nodes.
+    /// Works like [`finish_as_single_node`](Self::finish_as_single_node), for one of several nodes that restore the
+    /// same rows. Deletes the copies of the partitions that belong to other nodes.
     pub fn finish_with_layout(
         mut self,
         term: u64,

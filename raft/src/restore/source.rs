@@ -101,6 +101,7 @@ impl PartitionSource {
         (self.applied_index + 1..=self.last_log_id.index).filter_map(|index| self.entry(index).transpose())
     }
 
+    /// Reads an entry of the log. Returns `None` if it has no payload to apply: it is Raft's own, or was skipped.
     fn entry(&self, index: u64) -> Result<Option<CommittedEntry>, Error> {
         let Some((log, group, skipped)) = &self.log else { return Ok(None) };
         let mut entry =

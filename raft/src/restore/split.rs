@@ -24,7 +24,8 @@ impl RestoreTarget {
 
     /// Creates a partition without rows, and opens it for writing, without a compaction filter.
     pub fn create_empty_partition(&self, partition: u32) -> Result<Store, Error> {
-        // The group's file `CURRENT` selects the directory of its rows.
+        // The partition's file `CURRENT` names the directory of its rows. `initial_current_file` is its content after
+        // the restore.
         let rows_dir = self.group_dir(partition).rows_dir(&self.initial_current_file());
         create_dir_durably(&rows_dir).map_err(write_error(&rows_dir))?;
         Ok(Store::open(&rows_dir, &self.store_resources, None)?)

@@ -12,7 +12,7 @@ pub(super) const FIRST_UNRESERVED_KEY: &[u8] = &[1];
 
 const LAST_APPLIED_KEY: &[u8] = &[0, 1];
 const MEMBERSHIP_KEY: &[u8] = &[0, 2];
-/// The key of the log index up to which erased data has been removed from the tables.
+/// The key of the log index up to which erased data has been removed from RocksDB's table files.
 pub(super) const SCRUBBED_INDEX_KEY: &[u8] = &[0, 3];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

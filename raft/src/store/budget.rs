@@ -1,4 +1,5 @@
-//! One store's share of the node's write buffers and open files. It can change while the store is open.
+//! The part of the node's write buffers and open files that one store, a replica's RocksDB database, may use. It can
+//! change while the store is open.
 
 use std::ffi::{CStr, CString, c_char};
 

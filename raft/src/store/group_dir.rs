@@ -91,7 +91,7 @@ impl GroupDir {
         rows
     }
 
-    /// Returns the directory for checkpoints that are being sent.
+    /// Returns the directory for the snapshots that are being sent, each of which is a RocksDB checkpoint.
     pub(crate) fn outgoing_snapshots_dir(&self) -> PathBuf {
         self.dir.join(OUTGOING)
     }

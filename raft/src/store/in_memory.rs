@@ -8,8 +8,8 @@ use rocksdb::{ErrorKind, ReadOptions, ReadTier};
 use super::{ReadRows, Snapshot, Visit, get, scan};
 use crate::error::StoreError;
 
-/// The rows of a snapshot that are in memtables or in the block cache. A read that needs the disk fails at once and
-/// sets [`needed_disk`](Self::needed_disk).
+/// The rows of a RocksDB snapshot that are in memtables or in the block cache. A read that needs the disk fails at once
+/// and sets [`needed_disk`](Self::needed_disk).
 pub struct InMemoryRows<'a> {
     snapshot: &'a Snapshot,
     needed_disk: Cell<bool>,

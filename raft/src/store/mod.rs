@@ -211,7 +211,7 @@ impl Store {
         Ok(Store { database: Database::new(db, dir, Some(budget)) })
     }
 
-    /// Reads the applied state of the rows in `dir` without changing any file.
+    /// Reads how far the log has been applied to the rows in `dir`, without changing any file.
     pub(crate) fn applied_state_of(dir: &Path, store_resources: &StoreResources) -> Result<AppliedState, StoreError> {
         // `None`: no compaction filter. `false`: an existing write-ahead log is not an error.
         let db =

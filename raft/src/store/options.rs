@@ -142,6 +142,7 @@ impl StoreResources {
         table.set_block_cache(&self.cache);
         // A scan of due rows reads some 75 rows per block; a smaller block would double the index.
         table.set_block_size(16 << 10);
+        // 10 bits per key. `false` selects one filter for the whole file, not one for each block.
         table.set_bloom_filter(10.0, false);
         table.set_cache_index_and_filter_blocks(true);
         table.set_cache_index_and_filter_blocks_with_high_priority(true);

@@ -33,7 +33,7 @@ impl Store {
     pub(crate) fn begin_scrub(&self, ranges: &[KeyRange]) -> Result<Vec<KeyRange>, StoreError> {
         let sequence = self.db().latest_sequence_number();
         let started_at = Instant::now();
-        // The property is 0 if there is no snapshot.
+        // The property is 0 if no reader holds a RocksDB snapshot.
         while (1..sequence).contains(&self.int_property("rocksdb.oldest-snapshot-sequence")?) {
             if started_at.elapsed() > READERS_TIMEOUT {
                 return Err(StoreError("a long read still uses the old rows".into()));

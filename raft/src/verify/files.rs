@@ -9,6 +9,8 @@ use crate::identity::{counters, first_missing_state_path, offline};
 use crate::store::{CurrentFile, GroupDir};
 use crate::types::PARTITIONS_MAX;
 
+/// The entries of a data directory. Some belong to the server: `DRAINED` marks a drained node, `PINS` has the nodes to
+/// which leaders are pinned, `BOOTSTRAP` the first layout of replicas, and `REPLICAS` the replication factor.
 const KNOWN_NAMES: &[&str] = &[
     "NODE",
     "CLUSTER",
@@ -102,7 +104,8 @@ impl Checker<'_> {
         numbers.into_iter().map(|number| (number, GroupDir::new(state.join(number.to_string())))).collect()
     }
 
-    /// Returns the partition's `CURRENT` record if it has a replica.
+    /// Returns the content of the file `CURRENT`, which names the partition's replica and its rows directory, if there
+    /// is a replica.
     pub(super) fn check_current_file(&mut self, group_dir: &GroupDir) -> Option<CurrentFile> {
         match group_dir.read_current_file() {
             Ok(current) => {

@@ -133,6 +133,7 @@ pub fn check_directory(
     if let Some(reason) = crate::identity::reason_not_to_start(dir) {
         return Err(unreadable(io::Error::other(reason)));
     }
+    // A data directory has at least one of these. `state` holds the partitions' rows.
     let node_file_names = ["NODE", "HEARD", "LOCK", "log", "state"];
     if !node_file_names.iter().any(|name| dir.join(name).exists()) {
         return Err(Error::NotADataDirectory(dir.to_owned()));

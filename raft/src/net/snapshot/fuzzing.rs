@@ -19,6 +19,7 @@ fn fuzz_transfer(input: &[u8]) -> bool {
     let Ok(frames) = EncodedFrames::decode(input) else { return false };
     let mut frames = frames.items.iter().map(|frame| decode_checking_round_trip(frame));
     let Some(Some(Body::Begin(begin))) = frames.next() else { return false };
+    // Converting the snapshot's last log id and membership may fail, but must not panic.
     let _ = wire::snapshot_meta(begin.last, begin.membership);
     let names: HashSet<&str> = begin.files.iter().map(|f| f.name.as_str()).collect();
     if names.len() != begin.files.len()

@@ -88,6 +88,7 @@ pub(super) async fn send(
     bandwidth_limiter: Option<&BandwidthLimiter>,
     transfer: &SnapshotAttempt<'_>,
 ) -> Result<Vote, SendError> {
+    // `factory` has the state that all clients of this replica share. Its `host` is this node.
     let partition = client.factory.partition;
     let prepared = tokio::task::spawn_blocking(move || {
         let prepared = rows.create_checkpoint_dir()?;
@@ -278,7 +279,7 @@ fn checksum(path: &Path) -> io::Result<u32> {
 
 type Outgoing = mpsc::Sender<Result<SnapshotFrame, Status>>;
 
-/// Serves one transfer.
+/// Receives and installs one snapshot, and sends the result on `out`. `host` is this node.
 pub(super) async fn receive<H: Host>(
     host: Arc<H>,
     sender_node: u64,

@@ -53,6 +53,7 @@ impl NodeInner {
             // request names partition 0, of which every node has a replica.
             let body = Body::AdminRequest(action.clone().into());
             match self.send_control_request(member.node, &member.peer_endpoint, 0, body, COMMIT_TIMEOUT * 3).await {
+                // `permanent` marks a rejection that a retry cannot change.
                 Ok(Body::AdminReply(reply)) if reply.permanent => {
                     return Err(ChangeError::Permanent(reply.reason));
                 }

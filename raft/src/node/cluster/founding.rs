@@ -198,7 +198,7 @@ fn check_members(node: &NodeInner, members: &[Member]) -> Result<Vec<Member>, Er
 /// Asks all other members whether they know a replica of this node, and fails as soon as one does: the empty disk then
 /// means that the node lost its data and its votes. Returns the cluster id that each member has reported.
 ///
-/// From now on, a call from any other node that counts this one as a member stops it too.
+/// From this check on, this node also stops if it gets a call from an unknown node that counts it as a member.
 async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> Result<Vec<Option<u64>>, Error> {
     let me = node.id();
     *node.initial_members.write() = members.to_vec();
@@ -217,7 +217,7 @@ async fn check_no_earlier_contact(node: &Arc<NodeInner>, members: &[Member]) -> 
 /// Returns the id of the cluster. The `first` member, which has the lowest node id, chooses it, and the others copy it.
 ///
 /// `reported_ids` are the ids that the other members have reported: 0 if one has no id, and `None` if it is choosing
-/// one already. Returns 0 if a member is choosing and none has an id; the cluster then gets its id by agreement.
+/// one already. Returns 0 if a member is choosing and none has an id; the nodes then agree on an id later.
 async fn choose_cluster_id(node: &Arc<NodeInner>, first: &Member, reported_ids: &[Option<u64>]) -> Result<u64, Error> {
     if let Some(id) = reported_ids.iter().flatten().find(|id| **id != 0) {
         return Ok(*id);

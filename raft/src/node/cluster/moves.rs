@@ -306,6 +306,7 @@ async fn change_members_and_delete_removed(
     members: ChangeMembers<u64, Member>,
 ) -> Result<(), ChangeError> {
     let (replica, before) = require_leading_replica(group)?;
+    // The last argument decides whether the former voters stay as learners.
     membership::change_with_optional_demotion(&replica, &before, members, group.partition == 0).await?;
     crash::point_during_move("move-changed").await;
     let after = replica.raft_metrics().membership_config;

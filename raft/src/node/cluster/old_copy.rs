@@ -41,6 +41,7 @@ impl OldCopyDetector {
     pub(crate) async fn run(mut self) {
         let node = self.node.clone();
         while node.stop.run_until_cancelled(node.ticker.wait_for_tick(INTERVAL)).await.is_some() {
+            // The flag is read before the counters are stored, so the file has it when the node stops.
             let is_outdated = node.directory_counters.latest.lock().is_outdated;
             let storing = tokio::task::spawn_blocking(move || {
                 if let Err(error) = self.raise_and_store() {
@@ -65,7 +66,8 @@ impl OldCopyDetector {
     }
 
     /// Updates and returns the id of this directory in the map of counters, or `None` without a replica of partition 0.
-    /// The id changes when the node joins a cluster. See `Counters` in `peer.proto`.
+    /// The id combines that replica's id with the cluster's, so a node that joins again, or joins another cluster,
+    /// starts a new counter.
     fn refresh_directory_id(&self) -> Result<Option<u64>, Error> {
         // The file `CURRENT` names the replica in a partition's directory.
         let current = self.node.group_dir(0).read_current_file()?.filter(|current| current.replica_id != 0);

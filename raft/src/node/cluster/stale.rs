@@ -54,6 +54,7 @@ fn unlisted_replica(node: &NodeInner, group: &GroupInner) -> Option<(u64, Member
 
 /// Handles [`Action::IsMember`]. The answer `false` is final: the replica has no part in the group.
 pub(crate) async fn is_member(group: &GroupInner, replica_id: u64) -> Result<bool, ChangeError> {
+    // While this lock is held, a new replica may exist that is about to become a member, so `false` would not be final.
     let _guard = group.replica_joining_lock.try_lock().map_err(|_| ChangeError::Busy)?;
     membership::confirm_leadership(group).await?;
     let (_, raft_metrics) = require_leading_replica(group)?;

@@ -125,7 +125,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     let mut leading_since: Vec<Option<(u64, Instant)>> = vec![None; node.groups.len()];
     let mut interval = tokio::time::interval(Duration::from_secs(1));
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    // The candidacy is whether this node is fit and willing to lead.
+    // Also wake up when this node becomes fit or unfit to lead.
     let mut candidacy = node.willingness_to_lead.subscribe();
     loop {
         tokio::select! {

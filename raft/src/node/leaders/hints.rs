@@ -50,7 +50,7 @@ pub(crate) async fn run(node: Arc<NodeInner>) {
     }
 }
 
-/// Returns the hint about a group that this node leads with a majority.
+/// Returns the hint about a group that this node leads, while a majority acknowledges it.
 fn own_hint(group: &GroupInner) -> Option<KnownLeaderAndMembers> {
     let (term, we_lead) = {
         let leadership = group.leadership.borrow();

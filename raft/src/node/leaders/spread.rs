@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Returns whether, of any two partitions, one has all voters of the other.
 ///
-/// That holds while every node has every partition, also in the middle of adding or removing a node. Leaders then use
-/// a simpler rule, which must stay that of the previous release, so that a mixed cluster agrees.
+/// That holds while every node has every partition, also in the middle of adding or removing a node. Leaders then do
+/// not use [`preferred_leaders`], but the simpler rule of the previous release, so that nodes of both releases agree.
 pub(crate) fn are_voter_sets_nested(voters: &[Vec<u64>]) -> bool {
     let mut by_size: Vec<&Vec<u64>> = voters.iter().collect();
     by_size.sort_by_key(|voters| voters.len());
@@ -32,8 +32,9 @@ pub(crate) fn preferred_leaders(voters: &[Vec<u64>], pins: &[u64]) -> Vec<u64> {
     leaders
 }
 
-/// Finds a chain of moves that takes one partition from a node and gives one to a node that leads at least two fewer.
-/// The nodes in between keep their number. If there is no such chain, no assignment is more even.
+/// Finds a chain of moves, each a partition and its new leader, that takes one partition from a node and gives one to a
+/// node that leads at least two fewer. The nodes in between lead as many as before. If there is no such chain, no
+/// assignment is more even.
 fn find_balancing_moves(choices: &[Vec<u64>], leaders: &[u64]) -> Option<Vec<(usize, u64)>> {
     let mut partitions_by_leader: BTreeMap<u64, Vec<usize>> =
         choices.iter().flatten().map(|node| (*node, Vec::new())).collect();

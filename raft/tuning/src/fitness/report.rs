@@ -14,6 +14,7 @@ pub struct Report {
     /// How long a task waits for a thread, which shows how busy the node is.
     #[prost(uint64, tag = "3")]
     pub(super) task_delay_ms: u64,
+    /// How long a write to the node's disk takes.
     #[prost(uint64, tag = "4")]
     pub(super) write_latency_ms: u64,
     #[prost(bool, tag = "5")]

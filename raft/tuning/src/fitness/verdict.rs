@@ -82,7 +82,8 @@ pub(super) fn unfit_nodes(members: &[u64], reports: &BTreeMap<u64, &Report>) -> 
     BTreeMap::new()
 }
 
-/// Returns the serving nodes whose link with `node` is not known to be good. The worse direction of a link counts.
+/// Returns the serving nodes whose link with `node` is not known to be good, each with the link's [`Suspicion`]: a
+/// score that bad probes raise and good ones lower. The worse direction of a link counts.
 fn doubtful_links(node: u64, serving: &[u64], reports: &BTreeMap<u64, &Report>) -> Vec<(u64, Suspicion)> {
     let measured = |from: u64, to: u64| reports.get(&from)?.link_suspicions.get(&to).copied().map(Suspicion);
     let others = serving.iter().copied().filter(|other| *other != node);

@@ -43,8 +43,8 @@ impl HeartbeatSchedule {
 ///
 /// openraft abandons a heartbeat when the next one is due, and rejects writes if none has succeeded for a while. If a
 /// round trip takes longer than that interval, none would ever succeed. So a late reply answers the heartbeat that is
-/// waiting then. That only keeps openraft accepting writes. The lease counts from when the acknowledged request was
-/// really sent (`acks`).
+/// waiting then. That only keeps openraft accepting writes. The leader lease counts from when the acknowledged request
+/// was really sent, which `FollowerAcks` records.
 pub async fn await_reply_or_heartbeat_ack<T>(
     reply: impl Future<Output = T>,
     heartbeat_accepted: Option<Arc<Notify>>,

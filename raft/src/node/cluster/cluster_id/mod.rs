@@ -1,9 +1,9 @@
 //! The random id that distinguishes a cluster from another one of the same name, such as one that an initial member
 //! bootstrapped again after it lost its disk.
 //!
-//! The initial members agree on the id before they create a replica (see the module `founding`), and a new member
-//! receives it with its first replica. A restored cluster, or one that an older release bootstrapped, gets it later
-//! ([`agreement`]). The module [`callers`] checks it on every connection.
+//! The initial members agree on the id before they create a replica (the bootstrap, in the module `founding`), and a
+//! new member receives it with its first replica. A restored cluster, or one that an older release bootstrapped, gets
+//! it later ([`agreement`]). The module [`callers`] checks the id of every Raft peer that connects.
 
 pub(crate) mod agreement;
 pub(crate) mod callers;
