@@ -23,7 +23,7 @@ pub enum Bug {
     FiresAfterDue,
     /// Splitting a coarse slot of the wheel loses its counts.
     WheelDropsSplits,
-    /// A new leader stamps entries with its own clock, ignoring earlier stamps.
+    /// A new leader takes the timestamps of entries from its own clock, ignoring those of earlier entries.
     TimeStepsBack,
     /// A cancellation is accepted though the trigger has fired by the time it is applied.
     CancelsFired,
@@ -47,7 +47,7 @@ pub enum Bug {
     ForgetsRetryLane,
     /// A rate-limited lane waits forever for the first move of its released mark to finish.
     ForgetsRelease,
-    /// A rate limit holds within each poll, but not over time.
+    /// The token bucket of a rate limit is always refilled completely, so the limit does not hold over time.
     IgnoresRate,
     /// Apply depends on the build's feature level instead of the level in force.
     GatesOnBuild,
@@ -59,9 +59,9 @@ pub enum Bug {
     FlushReportedEarly,
     /// The log reports a vote to Raft as durable before it is synced.
     VoteNotSynced,
-    /// A leader still trusts its lease while it transfers leadership.
+    /// A leader still trusts its leadership lease while it transfers leadership.
     TrustsAfterHandOver,
-    /// A leader trusts openraft's lease, which counts one response as acknowledging several requests.
+    /// A leader trusts openraft's leadership lease, which counts one response as acknowledging several requests.
     LeaseByOpenraft,
     /// Every attempt to send a gift generates a new code and secret URL.
     DrawsEveryTurn,
@@ -77,7 +77,7 @@ pub enum Bug {
     FreesSeatBeingPaid,
     /// A sale's waiting line admits users without counting the offers to buy that it has already made.
     ForgetsOffers,
-    /// A user with priority takes an offer back from the normal queue.
+    /// When a user with priority joins a sale's waiting line, a user without priority loses an offer to buy.
     PriorityPushesBack,
     /// A wallet does not detect a duplicate debit.
     MovesMoneyEveryTime,
@@ -98,11 +98,11 @@ pub enum Bug {
     CountsForNextWheel,
     /// The server counts a lease that an executor returns as a failed attempt.
     ReleaseUsesAttempt,
-    /// A snooze counts as a failed attempt.
+    /// A snooze, in which a handler postpones its trigger, counts as a failed attempt.
     SnoozeUsesAttempt,
     /// A delivery that the leader took back from an executor is dispatched again as a first delivery.
     ForgetsTakeBack,
-    /// An abort claims "never delivered" whenever no attempt has failed.
+    /// An abort, which stops a fired trigger, reports "never delivered" whenever no attempt has failed.
     ClaimsNeverDelivered,
     /// The dispatcher keeps a row that it has read ahead, although the row was aborted.
     DispatchesAborted,
@@ -110,7 +110,7 @@ pub enum Bug {
     IgnoresDeliveryRate,
     /// A dependent goes on as soon as any one of its dependencies has ended.
     WaitsForOneDependency,
-    /// Closing a parent lets it fire, although children are pending.
+    /// A parent fires once it is closed to new children, although children are pending.
     FinishesParentEarly,
     /// A trigger gives up the slot of its concurrency key when an attempt fails.
     FreesSlotOnRetry,
@@ -186,7 +186,7 @@ thread_local! {
     static NODE_CLOCK_AND_NUMBER: Cell<(Timestamp, u64)> = const { Cell::new((Timestamp::MIN, 0)) };
 }
 
-/// Enables a bug on this thread, if bugs are [`ARE_COMPILED_IN`]. `None` disables it.
+/// Enables a bug on this thread. `None` disables it. It has an effect only if [`ARE_COMPILED_IN`] is true.
 pub fn set_enabled(bug: Option<Bug>) {
     ENABLED_BUG.set(bug);
 }

@@ -25,19 +25,20 @@ pub const ID: u8 = 0x11;
 pub const RUN: u8 = 0x12;
 /// Time → index of the entry that advanced the watermark to that time (a fire record).
 pub const FIRE_RECORD: u8 = 0x13;
-/// (lane, upper position) → the range that one entry released in a paused or rate-limited lane.
+/// (lane, upper position) → the range of positions that one entry released, and so fired, in a paused or rate-limited
+/// lane.
 pub const RELEASED_RANGE: u8 = 0x14;
 /// (minute, lane) → counter of the rows due in that minute.
 pub const MINUTE_COUNT: u8 = 0x15;
 /// Lane → counter of rows that have not ended.
 pub const UNFINISHED_COUNT: u8 = 0x16;
-/// (visible until, hash) → history key of a trigger that ended individually, for the sweep.
+/// (visible until, id hash) → the [`INDIVIDUALLY_ENDED_INDEX`] key of a trigger, for the sweep.
 pub const EXPIRY: u8 = 0x17;
 /// (lane, due, generation) → id of a trigger that ended individually, for listing in order.
 pub const INDIVIDUALLY_ENDED_INDEX: u8 = 0x18;
 /// Lane → counter of completions since the partition began.
 pub const COMPLETION_COUNT: u8 = 0x19;
-/// Name of a namespace, or `*` → its settings.
+/// Name of a namespace, or `*` for all namespaces → its settings.
 pub const NAMESPACE: u8 = 0x1a;
 /// The highest version of the settings of any deleted topic, in a single row. Since feature level 4.
 pub const DELETED_TOPIC_VERSION: u8 = 0x1b;
@@ -48,9 +49,10 @@ pub const ERASURE: u8 = 0x1c;
 pub const LINKED_COUNT: u8 = 0x1d;
 /// Hash of (namespace, id) → the counts of a parent's children, until they are final.
 pub const PARENT_ROW: u8 = 0x1e;
-/// Hash of (namespace, concurrency key) → the key's limit, and the triggers that hold its slots.
+/// Hash of (namespace, concurrency key) → the key's limit, and the triggers that hold its *slots*, the units of that
+/// limit.
 pub const CONCURRENCY_KEY: u8 = 0x1f;
-/// (hash of a concurrency key, due, first generation) → a trigger that waits for a slot.
+/// (hash of a concurrency key, due, generation when first scheduled) → a trigger that waits for a slot.
 pub const CONCURRENCY_QUEUE: u8 = 0x20;
 /// Sequence number → moves of linked triggers that an entry has left to the next ones.
 pub const FOLLOW_UP: u8 = 0x21;
@@ -170,12 +172,12 @@ pub fn trigger(lane: LaneId, position: Position) -> [u8; 21] {
     position_key(TRIGGER, lane, position)
 }
 
-/// Returns the key of the history row of a trigger that ended individually.
+/// Returns the key of the index row that lists a trigger that ended individually.
 pub fn individually_ended_index(lane: LaneId, position: Position) -> [u8; 21] {
     position_key(INDIVIDUALLY_ENDED_INDEX, lane, position)
 }
 
-/// Returns the key of a release that ends at `upper`.
+/// Returns the key of the released range that ends at `upper`.
 pub fn released_range(lane: LaneId, upper: Position) -> [u8; 21] {
     position_key(RELEASED_RANGE, lane, upper)
 }
@@ -339,7 +341,7 @@ pub fn expiry(visible_until: Timestamp, hash: IdHash) -> [u8; 25] {
     key
 }
 
-/// Returns the time and hash in an [`expiry`] key.
+/// Returns the time and hash in an [`ended_trigger_expiry`] key.
 pub fn expiry_fields(key: &[u8]) -> Option<(Timestamp, IdHash)> {
     Some((Timestamp::from_millis(u64_at(key, 1)?), IdHash(key.get(9..25)?.try_into().ok()?)))
 }

@@ -8,8 +8,8 @@
 //! - A **lane** holds the triggers of one topic and class (a priority, its retries, dead or blocked). A trigger's
 //!   **position** in its lane is its due time and its **generation** (its version). [`lane`] has a picture.
 //! - A trigger has two rows: the **trigger row** at its position has its content, and the **id row** points to it.
-//! - A lane has three **marks**. Everything before the **floor** has ended. Everything before **forgotten** is past its
-//!   retention. In a paused or rate-limited lane, nothing after **released** has fired.
+//! - A lane has three **marks**. Everything before the **floor** has ended. Everything before the **retention floor**
+//!   is past its retention. In a paused or rate-limited lane, nothing after the **released mark** has fired.
 //! - A **fire record** stores which entry advanced the watermark to a given time.
 //! - A **receipt** is the reply about one trigger: its state, and the log index and time at which that was decided.
 //! - A **run** stores many successful first attempts in one row. Any other trigger ends **individually**, and gets a

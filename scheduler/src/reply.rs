@@ -33,9 +33,10 @@ pub enum Reply {
         /// Whether the request was a duplicate.
         replayed: bool,
     },
-    /// To Reschedule, RunNow, Requeue, RetryNow.
+    /// To Reschedule, RunNow, Requeue, RetryNow, which give a trigger a new position.
     Moved(Receipt),
-    /// To Cancel, Drop, SkipLate, Skip.
+    /// To Cancel, to Drop, which discards a dead letter, and to the two commands that skip a trigger by dead-lettering
+    /// it.
     Ended(Receipt),
     /// To Complete, Retry, Fail, Abort: this command decided the outcome.
     OutcomeDecided(Receipt),
@@ -50,7 +51,8 @@ pub enum Reply {
     },
     /// To CloseChildren: the counts, or `None` if the parent has ended.
     ChildrenClosed(Option<ChildCounts>),
-    /// To Release, RaiseFloor, ClearCompleted, SetTopic, SetNamespace, SetShare, SetPause, DeleteTopic.
+    /// To the commands that maintain a lane (Release, RaiseFloor, ClearCompleted), and to SetTopic, SetNamespace,
+    /// SetShare, SetPause, DeleteTopic.
     Done,
     /// To Business, in the domain's own schema.
     Business(bytes::Bytes),

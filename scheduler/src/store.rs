@@ -61,7 +61,7 @@ pub(crate) fn try_scan(
     result
 }
 
-/// Visits all rows whose keys begin with this tag, until the visitor fails.
+/// Visits all rows of one table, until the visitor fails. `tag` is the first byte of the table's keys.
 pub(crate) fn scan_table(
     store: &dyn Read,
     tag: u8,

@@ -1,8 +1,8 @@
 //! Feature levels: how behaviour changes in a cluster that is upgraded one node at a time.
 //!
 //! Every replica must apply an entry identically, so apply may depend only on the log, never on the build. Each entry
-//! carries a feature feature_level ([`Entry::feature_level`](crate::command::Entry::feature_level)). The feature_level
-//! in force in a partition is the highest that it has applied, and changed behaviour depends on that level.
+//! carries a feature level ([`Entry::feature_level`](crate::command::Entry::feature_level)). The level in force in a
+//! partition is the highest that it has applied, and changed behaviour depends on that level.
 //!
 //! A leader writes at a higher level only after every member has reported that its build supports it. From then on, an
 //! older build halts at startup, at a snapshot or at an entry, instead of applying data that it does not understand.

@@ -189,8 +189,8 @@ impl Driver {
     /// Adopts the leases of outcomes that an executor reports without a stream.
     ///
     /// A concurrency limit may still count [leases of an earlier
-    /// leader](Dispatcher::counts_unreported_inherited_leases) that no executor has presented. In that case, call this
-    /// before reporting the outcomes, so that they free their concurrency slots.
+    /// leader](Dispatcher::inherited_leases_occupy_concurrency) that no executor has reported to this leader. In that
+    /// case, call this before reporting the outcomes, so that they free their concurrency slots.
     pub fn adopt_reported_leases(
         &mut self,
         now: Now,

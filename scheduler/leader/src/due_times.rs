@@ -200,7 +200,8 @@ impl SplitTask {
     }
 }
 
-/// Returns whether the wheel counts the row at this position.
+/// Returns whether the row at this position is due after the watermark and is not a dead letter. The wheel counts only
+/// such rows.
 fn is_pending(lane: LaneId, position: Position, watermark: Timestamp) -> bool {
     position.due > watermark && lane.class() != Class::Dead
 }

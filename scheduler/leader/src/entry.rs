@@ -11,8 +11,8 @@ use scheduler::time::Timestamp;
 /// schedules at most seven. Others use [`EncodedCommands::with_reserved_generations`].
 const BUSINESS_GENERATIONS: usize = 8;
 
-/// Returns how many of the entry's generation numbers the command may need. A command that can create a dead letter
-/// notifies the business domain, which may schedule triggers in response.
+/// Returns how many of the entry's generation numbers the command may need. A retry, a failure or an operator's skip
+/// can create a dead letter. That notifies the business domain, which may schedule triggers in response.
 fn generations_needed(kind: &CommandKind) -> usize {
     match kind {
         CommandKind::Business(_) | CommandKind::Retry(_) | CommandKind::Fail(_) | CommandKind::Skip(_) => {

@@ -28,6 +28,7 @@ impl RowSource for StoreAsRowSource<'_> {
         to: Position,
         count_max: usize,
     ) -> Result<Option<(Position, usize)>, StoreError> {
+        // The range excludes its lower bound, so start just before `from`.
         let positions = read::positions_in_range(self.0, lane, from.previous(), to, count_max)?;
         Ok(positions.last().map(|last| (*last, positions.len())))
     }

@@ -1,8 +1,8 @@
 //! Chooses the time that a leader stamps on an entry, from clock readings that the caller passes in.
 //!
 //! Time may advance by the elapsed monotonic time × 1.1 + 50 ms. The elapsed time counts from the last agreement with a
-//! majority or from the start of the term, never from the last entry. A larger step needs a majority of all voters
-//! whose clocks were sampled less than two seconds ago and are within 500 ms of the new time.
+//! majority or from the start of the term, never from the last entry. A larger jump needs agreement: a majority of all
+//! voters must have clocks that were sampled less than two seconds ago, and are within 500 ms of the new time.
 //!
 //! So one wrong clock can neither fire a year's triggers nor stop the cluster. Without agreement the jump is ignored,
 //! and time advances at the pace of the monotonic clock. An alarm is raised until the clocks agree or an operator

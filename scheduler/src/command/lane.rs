@@ -1,7 +1,7 @@
-//! Commands with which the leader releases triggers in a lane and removes ended rows. [`crate::lane`] explains the
-//! marks that they move. `due`, in milliseconds, and `generation` together are a position.
+//! Commands with which the leader lets the triggers of a rate-limited lane fire, and removes ended rows.
+//! [`crate::lane`] explains the marks that they move. `due`, in milliseconds, and `generation` together are a position.
 
-/// Lets a lane fire up to and including a position.
+/// Moves the released mark of a lane, which lets the lane fire up to and including that position.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Release {
     #[prost(uint32, tag = "1")]

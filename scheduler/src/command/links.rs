@@ -32,7 +32,7 @@ impl Links {
 /// The rule by which a parent waits for its children.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct ParentOptions {
-    /// A child that is a dead letter stays pending until it is dropped.
+    /// If set, the parent keeps waiting for a child that is a dead letter, unless that child is dropped.
     #[prost(bool, tag = "1")]
     pub wait_for_dead_letters: bool,
 }
@@ -45,7 +45,7 @@ pub struct Concurrency {
     /// From 1 to [`Links::CONCURRENCY_LIMIT_MAX`].
     #[prost(uint32, tag = "2")]
     pub limit: u32,
-    /// The trigger keeps its slot as a dead letter.
+    /// If set, the trigger keeps its slot while it is a dead letter.
     #[prost(bool, tag = "3")]
     pub strict: bool,
 }

@@ -82,7 +82,7 @@ pub enum CommandKind {
     /// Lets a rate-limited lane fire up to a position.
     #[prost(message, tag = "9")]
     Release(Release),
-    /// Dead-letters a trigger that is later than its late policy allows.
+    /// Dead-letters a trigger whose first delivery would be later than [`Schedule::skip_when_later_ms`] allows.
     #[prost(message, tag = "10")]
     SkipLate(SkipLate),
     /// Creates or replaces the settings of a topic.
@@ -112,7 +112,7 @@ pub enum CommandKind {
     /// Changes several triggers, all or none. Since feature level 2.
     #[prost(message, tag = "19")]
     Transact(Transact),
-    /// Stops a trigger that has fired. Since feature level 3.
+    /// Stops a trigger that has fired, or cancels one that has not. Since feature level 3.
     #[prost(message, tag = "20")]
     Abort(Abort),
     /// Ends the wait for the next attempt. Since feature level 3.

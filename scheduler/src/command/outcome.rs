@@ -34,7 +34,7 @@ pub struct DeliveryRef {
     pub executor: String,
 }
 
-/// Completes one trigger. The first success of a generation wins, regardless of its token.
+/// Completes one trigger. The first success of a generation wins, regardless of its fencing token.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Complete {
     #[prost(message, optional, tag = "1")]
@@ -66,7 +66,7 @@ pub struct CompleteRun {
     pub executors: Vec<String>,
     #[prost(uint32, repeated, tag = "5")]
     pub executor_counts: Vec<u32>,
-    /// The token of the first position.
+    /// The fencing token of the first position.
     #[prost(message, optional, tag = "6")]
     pub token: Option<FencingToken>,
     /// For each further position, the difference between its token counter and the previous one.
@@ -116,7 +116,7 @@ pub struct Fail {
     pub error: String,
 }
 
-/// Dead-letters a fired trigger that is later than its late policy allows.
+/// Dead-letters a fired trigger that is more overdue than its option `skip_when_later` allows.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct SkipLate {
     #[prost(string, tag = "1")]

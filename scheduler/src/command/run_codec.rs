@@ -108,7 +108,7 @@ pub fn encode_ids<'a>(ids: impl Iterator<Item = &'a str>) -> Bytes {
     encoded.into()
 }
 
-/// Returns the id of each position of a run, or an empty list if the run has no ids.
+/// Returns the trigger id of each position of a run. The list is empty below feature level 3, where runs have no ids.
 pub fn decode_ids(run: &CompleteRun) -> Result<Vec<&str>, MalformedRun> {
     let mut ids = Vec::with_capacity(run.due_deltas.len());
     let mut rest = &run.ids[..];

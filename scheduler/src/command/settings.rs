@@ -28,8 +28,8 @@ pub struct DeleteTopic {
     /// than a stored version.
     #[prost(uint64, tag = "3")]
     pub version: u64,
-    /// The deletion also resumes the topic, with this [stamp](super::SetPause::stamp), which is 0 for a topic without
-    /// one. A newer pause stays in force, and the topic is then not deleted.
+    /// The deletion also resumes the topic, with this [stamp](super::SetPause::stamp), which is 0 for a topic without a
+    /// stamp. A newer pause stays in force, and the topic is then not deleted.
     #[prost(uint64, tag = "4")]
     pub pause_stamp: u64,
 }
@@ -42,7 +42,7 @@ pub struct TopicSettings {
     /// The duration of each delivery's lease.
     #[prost(uint64, tag = "2")]
     pub lease_ms: u64,
-    /// Every field must be set.
+    /// The topic's retry policy. Here, none of its fields may be 0.
     #[prost(message, optional, tag = "3")]
     pub retry: Option<RetryPolicy>,
     /// This partition's part of the rate limit when that is divided evenly, in thousandths of a trigger per second. 0

@@ -6,7 +6,7 @@ pub struct SetShare {
     /// The topic's number in this partition.
     #[prost(uint32, tag = "1")]
     pub topic_id: u32,
-    /// It is rejected unless its revision follows the stored one, so a repeated command changes nothing.
+    /// The command is rejected unless this share's revision follows the stored one, so a repeat changes nothing.
     #[prost(message, required, tag = "2")]
     pub share: Share,
 }

@@ -181,7 +181,7 @@ pub struct Operation {
     pub change: Option<TransactChange>,
 }
 
-/// The commands that can be part of a [`Transact`], with the numbers they have in [`Kind`](super::Kind).
+/// The commands that can be part of a [`Transact`], with the tags they have in [`CommandKind`](super::CommandKind).
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum TransactChange {
     #[prost(message, tag = "1")]

@@ -1,4 +1,5 @@
-//! The dispatcher's part in an abort: it knows whether the work was ever delivered, and which executor has it.
+//! The dispatcher's part in an *abort*, which stops a trigger that has fired, or cancels one that has not. The
+//! dispatcher knows whether the work was ever delivered, and which executor has it.
 
 use super::Dispatcher;
 use super::leases::Lease;
@@ -9,8 +10,8 @@ use crate::record::Meta;
 use crate::store::StoreError;
 
 impl Dispatcher {
-    /// Proposes an abort. Its result is returned to the caller `from` in [`super::Action::Results`], with sequence
-    /// number 0.
+    /// Proposes an abort. Its result is returned to `caller` in [`super::Action::Results`], like that of a reported
+    /// outcome with sequence number 0.
     ///
     /// `generation` is the trigger's generation as the caller last read it. If no leader has delivered that generation,
     /// the dispatcher withholds it until the log has decided, and the receipt then states that it was never delivered.
@@ -27,6 +28,7 @@ impl Dispatcher {
         if let Some(row) = withheld {
             self.withhold_from_delivery(&command.id, row);
         }
+        // With 0, the reply does not promise that the work never started.
         command.undelivered_generation = withheld.map_or(0, |_| generation.number());
         self.proposals.propose_unmerged_outcome(
             CommandKind::Abort(command),

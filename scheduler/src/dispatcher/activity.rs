@@ -156,7 +156,7 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// Returns the topics that have had work since the last call, each with its minutes in order. Their memory is
+    /// Returns the topics that have had work since the last call, each with its minutes, oldest first. Their memory is
     /// bounded, so calling this is optional.
     pub fn take_activity(&mut self) -> Vec<(Arc<Topic>, Vec<MinuteActivity>)> {
         let active = self.topics.values_mut().filter(|topic| !topic.activity_minutes.is_empty());

@@ -28,8 +28,8 @@ const UNFINISHED_ROWS_MAX: usize = 64;
 /// Shorter stretches of ended rows stay until the floor passes them.
 const CONSECUTIVE_ROWS_MIN: u32 = 64;
 
-/// `Config::rows_per_floor_raise` is the most rows that one command removes. To remove a row, every replica reads it
-/// again, which slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of
+/// `Config::rows_per_removal` is the most rows that one command removes. To remove a row, every replica reads it again,
+/// which slows down a burst of deliveries. So a lane whose floor can rise waits until this multiple of
 /// `rows_per_removal` has ended, or for [`Dispatcher::raise_floors`].
 const POSTPONE_FACTOR: u64 = 8;
 
@@ -132,8 +132,8 @@ impl Dispatcher {
         self.feature_level = level;
     }
 
-    /// Makes the next poll propose to raise every floor that can move. Call it occasionally, so that a quiet lane does
-    /// not keep its last rows forever.
+    /// Makes the next [`Dispatcher::poll`] propose to raise every floor that can move. Call it occasionally, so that a
+    /// quiet lane does not keep its last rows forever.
     pub fn raise_floors(&mut self) {
         self.floors.raise_all = true;
     }
@@ -144,7 +144,7 @@ impl Dispatcher {
 pub(super) struct FloorRaiser {
     /// Lanes in which rows have ended.
     lanes_with_ended_rows: BTreeSet<LaneId>,
-    /// Whether the next poll tries every lane, however few of its rows have ended.
+    /// Whether the next call of `propose_removals` tries every lane, however few of its rows have ended.
     raise_all: bool,
 }
 
@@ -220,7 +220,7 @@ impl FloorRaiser {
             Some(_) => lane.cleared_to = removal.to,
         }
         if removal.has_more {
-            // Continue at the next poll.
+            // Make the lane reach its threshold, so that the next call of `propose_removals` continues.
             lane.ended_since_floor_check =
                 lane.ended_since_floor_check.max(rows_per_removal.saturating_mul(POSTPONE_FACTOR));
             self.lanes_with_ended_rows.insert(lane_id);

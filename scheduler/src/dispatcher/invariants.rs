@@ -2,8 +2,9 @@
 //!
 //! The checks see only the dispatcher's memory. Models and history checkers compare its deliveries with the store.
 //!
-//! A *ready row* is a fired trigger that has been read into memory, and waits for an executor. A *member* is a session
-//! among which a topic's shards are divided.
+//! A *ready row* is a fired trigger that has been read into memory, and waits for an executor. A topic's *members* are
+//! the sessions among which its shards are divided. An outcome is *undecided* until the log has applied it. Here a
+//! *poll* is a call of [`Dispatcher::poll`], not an executor's call for work.
 
 use super::lanes::LaneState;
 use super::proposals::Proposal;

@@ -29,7 +29,7 @@ pub enum LateCause {
     NoLeader = 0,
     /// The entry that fired it was committed late, although there was a leader.
     Consensus = 1,
-    /// It had fired, and waited for its turn in the dispatcher.
+    /// It had fired, and waited in the dispatcher's queue.
     DispatchQueue = 2,
     /// Its topic was paused, or at its rate or concurrency limit.
     RateLimit = 3,

@@ -7,6 +7,10 @@
 //! in replicated time, which may jump or stand still. Durations (leases, the grace period, rates, repeated proposals)
 //! use the monotonic clock.
 //!
+//! Among the modules, `assign` divides shards among executors, and `rebalance` moves waiting rows away from a busy one.
+//! `abort` cancels a trigger even if it has fired, and `withdraw` replaces undelivered work with a business command.
+//! `readiness` estimates whether a poll for work would get any, and `activity` counts work by minute.
+//!
 //! # Terms
 //!
 //! - A *row* is a stored trigger. It is *ready* when it was read into memory, and *held* while it has a lease.
@@ -98,8 +102,9 @@ const LEASE_DEFAULT: Delay = Delay::from_secs(30);
 pub struct Dispatcher {
     config: Config,
     term: TermStart,
+    /// The end of the grace period, in which a new leader waits for executors to report their leases.
     grace_end: Uptime,
-    /// The end of [`Config::concurrency_key_grace`], until it has passed.
+    /// The end of the separate grace period for rows with a concurrency key. `None` once it has passed.
     concurrency_key_grace_end: Option<Uptime>,
     watermark: Timestamp,
     topics: Topics,
@@ -113,7 +118,7 @@ pub struct Dispatcher {
     floors: FloorRaiser,
     /// Topics whose executors must be notified of their number of shards.
     topics_with_unannounced_shards: BTreeSet<TopicId>,
-    /// Lanes with successes to be merged.
+    /// Lanes with successes to be merged into runs.
     lanes_with_successes: BTreeSet<LaneId>,
     /// The feature level in force, which determines what may be proposed.
     feature_level: u32,
@@ -200,7 +205,8 @@ impl TopicState {
     fn update_wait_cause(&mut self, lane_index: usize, cause: WaitCause) {
         let paused = self.info.settings.paused;
         let lane = &mut self.lanes[lane_index];
-        // If missing or busy executors have caused the backlog, they stay its cause while other topics are served.
+        // `Queued` only means that other topics were served first, or that the rows were not read yet. If missing or
+        // busy executors have caused the backlog, they stay its cause.
         lane.delivery_wait_cause = lane.has_backlog().then_some(match (lane.delivery_wait_cause, cause) {
             (Some(WaitCause::NoCredit | WaitCause::NoExecutor), WaitCause::Queued) => WaitCause::NoCredit,
             _ => cause,
@@ -374,6 +380,8 @@ impl Dispatcher {
                     }
                 }
                 Effect::Ended { lane: id, position } => {
+                    // Outcomes are counted by topic. For an outcome without a lease, only the row's lane shows the
+                    // topic.
                     self.proposals.record_topic_of_unleased_outcome(id, position.generation);
                     if self.leases.get_by_position(id, position).is_some() {
                         self.remove_lease(now, position.generation);
@@ -440,6 +448,7 @@ impl Dispatcher {
 
     fn update_limits(&mut self, now: Uptime, source: &dyn RowSource) -> Result<(), StoreError> {
         let topics = &mut self.topics;
+        // Leases from earlier leaders are unknown here, but may still count against a concurrency limit.
         self.shares.update_unknown_leases(now, &self.config, &self.term, topics, source)?;
         self.rate_limiter.propose_released_mark_advances(
             now,
@@ -454,6 +463,7 @@ impl Dispatcher {
     /// Returns when to poll even without an event, on the monotonic clock. `None` means that only an event can create
     /// work.
     pub fn next_wake(&mut self) -> Option<Uptime> {
+        // The end of the concurrency keys' grace period matters only if rows were set aside to be read again.
         let mut lanes = self.topics.values().flat_map(|topic| &topic.lanes);
         let key_grace =
             self.concurrency_key_grace_end.filter(|_| lanes.any(|lane| !lane.first_deferred_by_shard.is_empty()));

@@ -69,7 +69,8 @@ impl Dispatcher {
         if self.has_undecided_outcomes() || is_executor_full || has_backlog || has_concurrency_limit {
             return Ok(false);
         }
-        // The row is read again, because a dependent may have been linked to it since the delivery.
+        // The row is read again, because a dependent may have been linked to it since the delivery. The limits of the
+        // read are one row, of any size.
         let mut rows = Vec::new();
         source.read_unended_rows(held.lane, held.position, held.position, 1, usize::MAX, &mut rows)?;
         // A last attempt occupies its handler until its report is answered.
@@ -77,6 +78,7 @@ impl Dispatcher {
     }
 
     fn report_one(&mut self, now: Now, from: OutcomeSender, executor: &Arc<str>, outcome: ReportedOutcome) {
+        // `sequence` is the executor's number for this outcome, which the verdict echoes.
         let ReportedOutcome { sequence, lease, result } = outcome;
         let generation = lease.generation;
         if let WorkResult::Release { no_effect } = result {
@@ -275,6 +277,7 @@ impl Dispatcher {
                         && self.lateness.is_late(time.since(position.due))
                         && rejected.binary_search(position).is_err()
                     {
+                        // It was dispatched on time. "slow" describes what happened at the executor.
                         self.lateness.record_late_completion(&info, trigger_id.clone(), position.due, time, "slow");
                     }
                 }

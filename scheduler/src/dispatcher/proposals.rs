@@ -29,12 +29,12 @@ pub(super) struct PendingSuccess {
     pub sequence: u64,
 }
 
-/// The proposal that a ticket identifies.
+/// A command that the dispatcher has proposed, with the data that it needs once the log has decided.
 #[derive(Debug)]
 pub(super) enum Proposal {
     /// Merged successes of a lane, in order.
     Run { lane: LaneId, successes: Vec<PendingSuccess> },
-    /// One outcome. `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
+    /// One outcome or abort. `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
     Single {
         command: Box<CommandKind>,
         lease: Option<(Generation, FencingToken)>,
@@ -70,8 +70,8 @@ impl Proposals {
         self.actions.push(Action::Propose { ticket, command });
     }
 
-    /// Proposes an outcome that is not merged with others. `reply_to` is the caller that waits for the decision, with
-    /// the outcome's sequence number.
+    /// Proposes one command that is not merged into a run, such as a failure or an abort. It counts as an outcome.
+    /// `reply_to` is the caller that waits for the decision, with the outcome's sequence number.
     pub fn propose_unmerged_outcome(
         &mut self,
         command: CommandKind,

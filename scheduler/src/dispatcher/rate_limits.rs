@@ -1,11 +1,11 @@
-//! Rate limits. A limited lane fires only as far as Release commands allow, and this module decides when to propose
-//! them. Deliveries have a second token bucket with the same rate.
+//! Rate limits. A limited lane fires only up to its released mark. A *release* is the command that advances that mark,
+//! and this module decides when to propose one. Deliveries have a second token bucket with the same rate.
 //!
 //! Rates are in thousandths of a trigger per second. The *even* rate is this partition's part when the limit is divided
 //! equally. It applies until the partition has a [share](crate::shares).
 //!
 //! A *member* is an executor's session that takes the topic's work. A row is *ready* once it has been read from the
-//! store and queued for a member. The rows from a lane's `cursor` on are *unread*.
+//! store and queued for a member. The rows from a lane's `first_unread_position` on are *unread*.
 
 use std::collections::BTreeSet;
 
@@ -112,7 +112,7 @@ impl LaneState {
     fn released_undelivered(&self, has_idle_member: bool) -> Option<u64> {
         let unread = match (self.marks.released, self.cached_released_unread_count) {
             (Some(released), _) if released < self.read_cursor => 0,
-            // The cached count is valid while the cursor and the released mark have not moved.
+            // The cached count is valid while the first unread position and the released mark have not moved.
             (Some(released), Some((cursor, to, count))) if (cursor, to) == (self.read_cursor, released) => count,
             (Some(_), _) => return None,
             (None, _) => 0,
@@ -242,7 +242,7 @@ impl RateLimiter {
                     }
                     _ => {
                         lane.may_have_unreleased = false;
-                        // Cancelled rows may still be counted.
+                        // The cached count may still include rows that were cancelled, so discard it.
                         lane.cached_due_row_count = None;
                         if !lane.has_backlog() {
                             lane.firing_wait_cause = None;

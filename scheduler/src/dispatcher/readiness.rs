@@ -17,7 +17,7 @@ pub enum Readiness {
     Ready(u8),
     /// Work may be waiting, but a rate or concurrency limit holds it back.
     Limited,
-    /// Certainly no work, until the next event.
+    /// Certainly no work, until the dispatcher's next event, such as an applied entry.
     Empty,
 }
 
@@ -44,6 +44,7 @@ impl Dispatcher {
             }
             let Some(priority) = topic.waiting_priority() else { continue };
             let (limit, until) = topic.reached_limit(now).unzip();
+            // Record why the work waits, so that a late delivery is counted under that cause.
             if let Some(cause) = limit.or(grace) {
                 (0..topic.lanes.len()).for_each(|index| topic.update_wait_cause(index, cause));
             }

@@ -1,6 +1,7 @@
 //! Moves fired triggers (rows) that have waited too long for a busy executor to one that has credit.
 //!
-//! A *member* is an executor of the topic. `free_credits` is indexed like the topic's members.
+//! A *member* is an executor of the topic. `free_credits` is indexed like the topic's members. A *ready* row waits for
+//! delivery in the queue of one member.
 
 use std::collections::BTreeMap;
 

@@ -23,16 +23,17 @@ pub struct Status {
     pub undecided_outcomes: usize,
     /// Number of rows that were dispatched and have not ended, whether or not their outcome was reported.
     pub dispatched_unfinished: usize,
-    /// The part of `dispatched_unfinished` whose executors have lost their stream. They may reconnect soon, or never.
+    /// The part of `unfinished_delivery_count` whose executors have lost their stream. They may reconnect soon, or
+    /// never.
     pub disconnected_work: SessionlessWork,
-    /// The part of `dispatched_unfinished` that went to unary polls. The dispatcher cannot see whether it is being
+    /// The part of `unfinished_delivery_count` that went to unary polls. The dispatcher cannot see whether it is being
     /// worked on.
     pub polled_work: SessionlessWork,
     /// Size of all ready rows: those that were read into memory but not dispatched.
     pub ready_bytes: usize,
     /// Number of deliveries in this term.
     pub delivered: u64,
-    /// The part of `delivered` that went to unary polls.
+    /// The part of `delivery_count` that went to unary polls.
     pub poll_deliveries: u64,
     /// Number of leases that expired or were lost in this term.
     pub lost_lease_count: u64,
@@ -106,7 +107,8 @@ impl Dispatcher {
         self.leases.get_by_position(lane, position).is_some()
     }
 
-    /// Returns the latest progress of the row at this position, if it [has a lease](Self::has_lease).
+    /// Returns the progress that the handler last reported for the row at this position, if it [has a
+    /// lease](Self::has_lease).
     pub fn progress(&self, lane: LaneId, position: Position) -> Option<&WorkProgress> {
         self.leases.get_by_position(lane, position)?.progress.as_deref()
     }
@@ -173,6 +175,7 @@ impl TopicState {
         let has_unreleased = lane.marks.released.is_some() && lane.may_have_unreleased;
         let firing_wait = match () {
             () if self.info.settings.paused => Some(WaitCause::Paused),
+            // The topic has a rate limit.
             () if has_unreleased && even_rate_share_milli(&self.info.settings).is_some() => Some(WaitCause::RateLimit),
             () => None,
         };

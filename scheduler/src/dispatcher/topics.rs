@@ -90,7 +90,7 @@ impl Topics {
         }
     }
 
-    /// Records on every lane why nothing was delivered.
+    /// Records why nothing was delivered on every lane that has waiting rows, and clears the cause on the others.
     pub fn set_all_wait_causes(&mut self, cause: WaitCause) {
         for topic in self.values_mut() {
             for lane_index in 0..topic.lanes.len() {

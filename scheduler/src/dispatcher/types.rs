@@ -24,7 +24,8 @@ pub struct Config {
     /// The grace period of rows with a concurrency key. A second delivery would break the key's limit, so it should
     /// outlast an executor's search for the new leader. Default 1 s.
     pub concurrency_key_grace: Delay,
-    /// Extra time added to each lease, because the executor counts the lease from receipt. Default 500 ms.
+    /// Extra time added to each lease, because the executor counts the lease from the delivery's arrival. Default 500
+    /// ms.
     pub lease_slack: Delay,
     /// Maximum number of ready rows per lane. Default 4,096; at least 1.
     pub lookahead_rows_max: usize,
@@ -136,7 +137,7 @@ pub struct FiredRow {
     pub max_attempts: u32,
     /// The number of its attempts that ended with an expired lease.
     pub expired_leases: u32,
-    /// The number of times that it was snoozed.
+    /// The number of times that it was snoozed: postponed by its handler without using an attempt.
     pub snoozes: u32,
     /// The entry that fired it.
     pub firing_entry: FiringEntry,
@@ -263,7 +264,7 @@ pub struct Hello {
     pub reduced_initial_credit: u32,
     /// Identifies the executor process, or the poll; 0 if the executor gives none.
     pub process_or_poll_id: u64,
-    /// The instances of earlier polls whose responses never arrived.
+    /// The `process_or_poll_id` of each earlier poll whose response never arrived.
     pub lost_polls: Vec<u64>,
     /// Whether the executor claims [offers](Delivery::is_offer). The leases that such a poll lists are offers too.
     pub accepts_offers: bool,
@@ -322,7 +323,7 @@ pub struct ExtendResult {
     pub lost: Vec<ExecutorLeaseRef>,
 }
 
-/// The sender of an outcome, which also receives the verdict.
+/// Identifies the stream or call that reported an outcome, and that receives the verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OutcomeSender {
     /// A stream.
@@ -397,7 +398,7 @@ pub struct RetryHints {
     pub no_effect: bool,
 }
 
-/// The response to an [`ReportedOutcome`].
+/// The response to a [`ReportedOutcome`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OutcomeResult {
     /// The sequence number of the outcome.
@@ -428,7 +429,7 @@ pub struct Delivery {
     pub lane: LaneId,
     pub row: FiredRow,
     pub token: FencingToken,
-    /// How long the executor may work on it, counted from receipt.
+    /// How long the executor may work on it, counted from its arrival.
     pub lease_duration: Delay,
     /// The latest reason why its lane had to wait. `None` if it was dispatched at once.
     pub wait_cause: Option<WaitCause>,
@@ -445,7 +446,7 @@ pub struct Delivery {
     pub blocks_other_starts: bool,
     /// The time of the previous delivery of this attempt, if that was taken back.
     pub previous_delivery_time: Option<Timestamp>,
-    /// Set for the first delivery of a trigger that is later than [`Config::late_bound`].
+    /// Set for the first delivery of a trigger that is later than [`Config::lateness_threshold`].
     pub late_cause: Option<LateCause>,
 }
 
@@ -505,7 +506,7 @@ pub enum Action {
     /// Propose a command, then call [`handle_proposal_result`](super::Dispatcher::handle_proposal_result) once with the
     /// ticket.
     Propose { ticket: ProposalTicket, command: CommandKind },
-    /// Send verdicts. Drop them if the origin is gone.
+    /// Send verdicts. Drop them if that stream or call has ended.
     Results { to: OutcomeSender, results: Vec<OutcomeResult> },
     /// Notify an executor that its work was aborted.
     Revoke {

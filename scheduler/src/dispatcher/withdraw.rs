@@ -8,7 +8,7 @@ use crate::command::{CommandKind, Complete, DeliveryRef};
 use crate::lane::Generation;
 use crate::store::StoreError;
 
-/// The executor's name in the receipt of a withdrawn trigger.
+/// The executor name that the completion of a withdrawn trigger carries, because no real executor completed it.
 const EXECUTOR: &str = "bosingak.withdrawn";
 
 /// A request to withdraw a trigger. The trigger must never have been requeued, because the dispatcher knows nothing

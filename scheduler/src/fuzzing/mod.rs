@@ -1,4 +1,5 @@
-//! Fuzz targets for rows, keys, log entries and the state machine.
+//! Fuzz targets for rows, keys, log entries and the state machine. A target panics if a property is violated, and
+//! returns whether it accepted its input as valid.
 //!
 //! Compiled only for this crate's tests and with the feature `fuzzing`, which the workspace build never enables.
 

@@ -28,9 +28,10 @@ use super::PartitionWriter;
 pub(super) enum CampaignCount {
     /// Neither ended nor a dead letter.
     Unfinished,
+    /// A dead letter, which can still be requeued.
     Dead,
     Completed,
-    /// Ended as a dead letter.
+    /// A dead letter that has ended without being requeued.
     Dropped,
     Cancelled,
 }
@@ -97,8 +98,8 @@ impl CampaignChanges {
         }
     }
 
-    /// Like [`recount_trigger`](Self::recount_trigger), but reads the campaign from the trigger's row. Call it before
-    /// that row is removed. `to` is `None` if the trigger leaves the campaign.
+    /// Like [`move_between_counts`](Self::move_between_counts), but reads the campaign from the trigger's row. Call it
+    /// before that row is removed. `to` is `None` if the trigger leaves the campaign.
     #[inline]
     pub fn recount_stored_trigger(
         &mut self,
@@ -201,7 +202,8 @@ fn store_campaign(partition: &mut PartitionWriter<'_, '_>, changes: &[CountChang
     Ok(())
 }
 
-/// Deletes up to `max` campaigns that are past their retention. Returns whether none is left.
+/// Deletes up to `max` campaigns that are past their retention. Returns true if it found fewer, so that no such
+/// campaign is left.
 pub(super) fn sweep_campaigns(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool, StoreError> {
     let mut expired_keys = Vec::new();
     if partition.feature_level >= LEVEL_0_4 {

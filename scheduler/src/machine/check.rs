@@ -142,6 +142,7 @@ pub(super) fn retry_policy(policy: &RetryPolicy, may_inherit: bool) -> Result<()
         "retry.multiplier_percent",
         "100..1000",
     )?;
+    // The jitter is stored plus one, so that 0 can mean "inherited".
     let jitter = policy.jitter_percent_plus_one;
     require(is_inherited(jitter.into()) || (1..=101).contains(&jitter), "retry.jitter_percent", "0..100")
 }

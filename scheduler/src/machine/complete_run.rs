@@ -179,7 +179,9 @@ impl ApplyContext<'_, '_> {
                     continue;
                 };
                 if let Some(links) = links_by_position.remove(&position) {
-                    // Lists find the children of a parent by their history rows, so these must end individually.
+                    // A trigger with `parent` is a child, and one with `parent_options` is a parent. Lists find the
+                    // children of a parent by their history rows, which a run does not write. So these triggers end
+                    // individually.
                     if (!links.parent.is_empty() || links.parent_options.is_some())
                         && self.partition.feature_level >= LEVEL_0_5
                     {

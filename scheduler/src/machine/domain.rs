@@ -197,7 +197,7 @@ impl<'c, 's, 'o> DomainContext<'c, 's, 'o> {
         into_command_result(self.context.cancel(command))
     }
 
-    /// Aborts a trigger, as the Abort command does.
+    /// Stops a trigger even if it has fired, as the Abort command does.
     pub fn abort(&mut self, command: Abort) -> CommandResult {
         into_command_result(self.context.abort(command))
     }

@@ -1,5 +1,5 @@
-//! Detects duplicate requests. The row of a trigger's id stores the latest request ids that changed it, with their
-//! replies.
+//! Detects duplicate requests. The *id row* of a trigger, its [`IdRecord`], stores the latest request ids that changed
+//! the trigger, with their replies.
 //!
 //! A request id has 16 bytes. A UUIDv7 contains its creation time, so it is rejected if it is too old to be recognised
 //! as a duplicate. Any other request id is remembered for the same window, counted from when it was applied.
@@ -35,11 +35,15 @@ pub(crate) enum RequestKind {
     Cancel = 2,
     Reschedule = 3,
     RunNow = 4,
+    /// Schedules a dead letter again.
     Requeue = 12,
+    /// Discards a dead letter.
     Drop = 13,
     Transact = 19,
+    /// Cancels a trigger, even if it has fired.
     Abort = 20,
     RetryNow = 21,
+    /// Stops a parent from accepting more children.
     CloseChildren = 25,
 }
 

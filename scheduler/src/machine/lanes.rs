@@ -38,8 +38,7 @@ pub(super) fn raise_floor(partition: &mut PartitionWriter<'_, '_>, command: Rais
     if floor <= marks.floor {
         return Ok(Reply::Done);
     }
-    // Later commands must be able to insert rows at or after the floor. `current_position` is that of a new trigger
-    // that is due now.
+    // Later commands must be able to insert rows at or after the floor.
     if floor > partition.current_position() {
         return Err(invalid("due", "not after the watermark"));
     }
@@ -122,7 +121,7 @@ pub(super) fn record_release(
     old_mark: Position,
     new_mark: Position,
 ) {
-    // Rows in a retry lane store their first firing themselves.
+    // A row in a retry lane already stores the entry that first fired its trigger, so it needs no such record.
     if !lane.class().is_retry() {
         let fired = FiringEntry { time: partition.now, index: partition.log_index };
         partition.buffered_store.put(&keys::released_range(lane, new_mark), encode_released_range(old_mark, fired));

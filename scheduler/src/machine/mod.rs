@@ -4,9 +4,9 @@
 //!
 //! This file decodes an entry and routes its commands. `context` shows which code may change which state, and `writer`
 //! changes the rows. `check` validates the fields of commands, and `idempotency` detects duplicate requests. `sweep`
-//! and `prune` delete expired rows. The commands are in `triggers`, `topics`, `lanes` and `complete_run`. `links`
-//! blocks and unblocks triggers, `campaigns` counts them, [`retry`] computes the backoff, and [`domain`] calls the
-//! businesses.
+//! deletes expired rows, and `prune` deletes unneeded fire records. The commands are in `triggers`, `topics`, `lanes`
+//! and `complete_run`. `links` blocks and unblocks triggers, `campaigns` counts them, [`retry`] computes the backoff,
+//! and [`domain`] calls the businesses, which together are the *domain*.
 
 mod campaigns;
 mod check;
@@ -243,8 +243,10 @@ impl<D: Domain> Machine<D> {
         context.run_follow_ups(&mut self.meta).map_err(halt_reason)?;
         context.campaign_changes.write(context.partition).map_err(halt_reason)?;
 
+        // Makes the changes to the cached topics final, by discarding their undo log.
         self.topics.commit();
         overlay.put(&keys::meta(), self.meta.to_value());
+        // `stored_follow_ups_end` returns to 0 when no follow-up is left.
         let has_unfinished_work = self.meta.sweep.is_some() || self.meta.stored_follow_ups_end > 0;
         Ok(ApplyOutput { index, watermark: now, feature_level: level, replies, effects, has_unfinished_work })
     }
@@ -271,6 +273,7 @@ impl<D: Domain> Machine<D> {
         if (old_meta.feature_level + 1..=entry_level).contains(&LEVEL_0_4) && erasure::has_business_rows(&*overlay)? {
             overlay.put(&keys::erasure(index), encode_erasure_time(now));
         }
+        // Upgrade tests let this build pretend to be the next release.
         if is_acting_as_next_release() {
             apply_test_level(self.feature_level(), index, overlay);
         }
@@ -329,6 +332,7 @@ fn apply_commands(
     let count = commands.len();
     let mut replies = Vec::with_capacity(count);
     for (number, (command, hash)) in commands.into_iter().zip(id_hashes).enumerate() {
+        // The argument is the number of commands after this one.
         context.partition.begin_command(count - number - 1);
         let command = match command {
             DecodedCommand::General(command) => command,
@@ -364,8 +368,8 @@ fn apply_test_level(level: u32, index: u64, overlay: &mut Overlay<'_>) {
     }
 }
 
-/// Returns the id hashes of the most common commands. Also prefetches, in one batch, the rows of ids that may
-/// exist and the rows that the domain will read.
+/// Returns for each command the hash of its trigger's id, or `None` if the command is not of a common kind. Also
+/// prefetches, in one batch, the rows of ids that may exist and the rows that the domain will read.
 fn prefetch(
     domain: &dyn Domain,
     cache: &ApplyCache,
@@ -455,6 +459,7 @@ fn apply_command(
         }
         CommandKind::CompleteRun(command) => context.complete_run(&command),
         CommandKind::Release(command) => advance_released_mark(context.partition, command),
+        // Dead-letters a trigger that is later than its policy allows.
         CommandKind::SkipLate(command) => {
             let namespace_and_id = Some((command.namespace.clone(), command.id.clone()));
             let reply = context.skip_late(command)?;
@@ -488,6 +493,7 @@ fn apply_command(
         CommandKind::DeleteTopic(command) if context.partition.feature_level >= LEVEL_0_4 => {
             delete_topic(context.partition, &command)
         }
+        // Declares that a parent gets no more children.
         CommandKind::CloseChildren(command) if context.partition.feature_level >= LEVEL_0_4 => {
             context.close_children(&command)
         }
@@ -513,7 +519,7 @@ fn apply_command(
     }
 }
 
-/// Returns the namespace and id of the trigger that a report refers to.
+/// Returns the namespace and id of the trigger that an executor's report refers to.
 fn reported_trigger(report: Option<&DeliveryRef>) -> Option<(String, String)> {
     report.map(|report| (report.namespace.clone(), report.id.clone()))
 }

@@ -5,8 +5,9 @@ use crate::lane::Generation;
 use crate::time::Delay;
 use crate::upgrade::LEVEL_0_5;
 
-/// The most steps by which throttling raises the backoff. A throttled delivery is snoozed: postponed without using an
-/// attempt. Work that is always throttled ends only after 1,000 snoozes, so their delays must not grow without limit.
+/// The most times that throttling multiplies the backoff. A delivery is throttled if its receiver is overloaded. It is
+/// then snoozed: postponed without using an attempt. Work that is always throttled ends only after 1,000 snoozes, so
+/// their delays must not grow without limit.
 const THROTTLE_STEPS_MAX: u32 = 6;
 
 /// Returns a trigger's retry policy, with unset fields taken from its topic. The topic's maximum never shortens the

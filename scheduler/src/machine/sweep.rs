@@ -1,6 +1,5 @@
 //! The sweep: deletes the timing wheel's counters of past minutes, and ids, runs and campaigns past their retention. It
-//! also deletes the fire records that no trigger needs. A fire record names the log entry that moved the watermark to a
-//! given time.
+//! also deletes the fire records that no trigger needs.
 //!
 //! Readers derive visibility from the watermark, so the sweep only frees space and never changes a reply. A pass begins
 //! when the watermark enters a new minute, and does a bounded amount of work per entry until it is finished.
@@ -47,6 +46,7 @@ pub(super) fn continue_sweep(
             &keys::due_in_minute_counter(old_minute, first_lane),
             &keys::due_in_minute_counter(minute, first_lane),
         );
+        // The cache lists the topics with links or campaigns. Forget those in which all such triggers have ended.
         partition.cache.prune_link_and_campaign_topics(partition.buffered_store)?;
         meta.sweep.get_or_insert(SweepProgress { next_lane_number: 0, oldest_due_ms: partition.now.as_millis() });
     }
@@ -60,6 +60,7 @@ pub(super) fn continue_sweep(
         partition.buffered_store.delete_range(&keys::fire_record(Timestamp::MIN), &keys::fire_record(oldest_due));
         meta.sweep = None;
         if partition.feature_level >= LEVEL_0_2 {
+            // Later fire records are pruned piecemeal. The call returns the time at which the next pass continues.
             let from = oldest_due.max(Timestamp::from_millis(meta.prune_from_ms));
             meta.prune_from_ms = prune_fire_records_between_triggers(partition, from)?.as_millis();
         }
@@ -81,11 +82,11 @@ fn sweep_ids(partition: &mut PartitionWriter<'_, '_>, max: usize) -> Result<bool
     let is_finished = expired_ids.len() < max;
     for (visible_until, hash, ended_index_key) in expired_ids {
         partition.buffered_store.delete(&keys::expiry(visible_until, hash));
-        // The expiry row may hold the key of a history row, by which lists find the ended trigger.
+        // The expiry row may hold the key of an index row, by which lists find the ended trigger.
         if ended_index_key.first() == Some(&keys::INDIVIDUALLY_ENDED_INDEX) {
             partition.buffered_store.delete(&ended_index_key);
         }
-        // The id may have been reused since.
+        // The id may have been reused since. The stage `Ended` is only for triggers that ended outside a run.
         if let Some(record) = IdRecord::load(partition.buffered_store, hash)?
             && record.stage == Stage::Ended
             && record.visible_until == visible_until
@@ -147,7 +148,7 @@ pub(super) fn first_due_time_from(
 }
 
 /// Deletes the runs at the start of a lane whose retention has passed, never beyond the floor. Then advances the lane's
-/// `forgotten` mark, before which every trigger is past its retention. Returns whether it finished within the budget.
+/// `retention_floor`, before which every trigger is past its retention. Returns whether it finished within the budget.
 fn sweep_runs(partition: &mut PartitionWriter<'_, '_>, lane: LaneId, budget: &mut usize) -> Result<bool, StoreError> {
     // `Retry` is the class for retries of normal priority. Only first-attempt classes sort before it.
     assert!(lane.class() < Class::Retry, "{lane:?} is not a lane of first attempts");

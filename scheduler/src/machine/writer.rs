@@ -229,7 +229,6 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
             self.cache.record_removal_before(lane, position.next());
         }
         let has_fired = lane.class() != Class::Blocked && self.topics.lane_marks(lane).has_fired(position, self.now);
-        // `Ended` means only that a fired row has left this position. Its trigger may go on in another lane.
         self.push_effect(if has_fired { Effect::Ended { lane, position } } else { Effect::Removed { lane, position } });
     }
 
@@ -238,8 +237,8 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
         self.buffered_store.put(&keys::id(hash), record.encode());
     }
 
-    /// Writes the history row of a trigger that ended outside a run, and the expiry row by which the sweep deletes it
-    /// at `until`.
+    /// Writes the history row of a trigger that ended individually, outside a run, and the expiry row by which the
+    /// sweep deletes it at `until`.
     pub(super) fn put_history(
         &mut self,
         hash: IdHash,
@@ -253,7 +252,7 @@ impl<'s, 'o> PartitionWriter<'s, 'o> {
     }
 
     /// Returns the first time from `time` on for which this id has no expiry row. Such a row is keyed by time and id,
-    /// and a restarted id may need several.
+    /// and an id that is scheduled again after its trigger has ended may need several.
     pub(super) fn unused_expiry_time(&self, mut time: Timestamp, hash: IdHash) -> Result<Timestamp, StoreError> {
         while self.buffered_store.get(&keys::expiry(time, hash))?.is_some() {
             time = time.next_millisecond();

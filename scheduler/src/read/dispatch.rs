@@ -87,7 +87,8 @@ pub fn rows_to_deliver(
     Ok(scanned)
 }
 
-/// Decodes a row for the dispatcher, and returns whether its `fired` is valid. Only a retry stores its first firing.
+/// Decodes a row for the dispatcher, and returns whether its `firing_entry` is valid. Only a retry stores the entry
+/// that first fired it.
 fn dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, bool), StoreError> {
     let id = decode_trigger_id(value)?;
     // The row begins with a version byte, the length of the id, and the id.
@@ -108,6 +109,7 @@ fn dispatcher_row(position: Position, value: &[u8]) -> Result<(FiredRow, bool), 
             .map_or(FiringEntry { time: Timestamp::MIN, index: 0 }, trigger_state::first_firing_entry),
         // The lateness beyond which the trigger is dead-lettered instead of delivered. 0 means no limit.
         skip_when_later: Delay::from_millis(trigger.skip_when_later_ms),
+        // How far its links have moved it past its own due time.
         delay_by_links: Delay::from_millis(trigger.blocked_ms),
         has_links: trigger.has_links,
         has_concurrency_key: trigger.has_concurrency_key,
@@ -222,6 +224,7 @@ pub fn due_or_retrying_with_prefix(
     let mut matches = Vec::new();
     for topic in topics(store)?.iter().filter(|topic| topic.namespace == namespace) {
         for class in Class::DELIVERABLE {
+            // A retry counts even if it is not due yet, so its lane is read to the latest possible due time.
             let up_to =
                 if class.is_retry() { Position::last_possible_at(due.due.after(SCHEDULING_HORIZON)) } else { due };
             scan_lane(store, topic.lane(class), topic.lane_marks[class as usize].floor, up_to, |position, value| {

@@ -14,7 +14,8 @@ use crate::time::Timestamp;
 
 use super::counts::unfinished_in_lane;
 
-/// The number of triggers from which a lane is left out of [`key_ranges_to_scrub`], unless its topic is built in.
+/// The number of triggers from which a lane is left out of [`key_ranges_to_scrub`], unless its topic is *built in*: one
+/// that the server itself needs.
 const LARGE_LANE_TRIGGERS: u64 = 10_000;
 
 /// A key after all others.
@@ -22,6 +23,7 @@ const LAST_KEY: [u8; 64] = [u8::MAX; 64];
 
 /// Returns whether the partition has rows of a business. Without them, nothing was ever erased in it.
 pub fn has_business_rows(store: &dyn Read) -> Result<bool, StoreError> {
+    // A key's first byte is its tag. All tags from `FIRST_DOMAIN_TAG` on belong to the businesses.
     read::has_key_between(store, &[keys::FIRST_DOMAIN_TAG], &LAST_KEY)
 }
 

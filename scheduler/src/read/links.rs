@@ -17,7 +17,8 @@ pub struct Obstacles {
     pub dependencies: Vec<String>,
     /// Whether it is a parent that waits for its children, or for the caller to declare that all are scheduled.
     pub waits_for_children: bool,
-    /// The ids that hold the slots of its concurrency key, once it waits for nothing else.
+    /// The ids of the triggers that use up the limit of its concurrency key, one *slot* each. Set only once it waits
+    /// for nothing else.
     pub slot_holder_ids: Vec<String>,
 }
 
@@ -55,6 +56,7 @@ fn blocks_others(store: &dyn Read, namespace: &str, id: &str, links: &TriggerLin
     if is_strict && read_concurrency_key(store, namespace, links)?.is_some_and(|key| key.queue_length > 0) {
         return Ok(true);
     }
+    // With `wait_for_dead_letters`, a parent also waits for children that are dead letters.
     let waits_for_this = |parent: ParentRow| parent.wait_for_dead_letters && parent.has_child(links);
     if !links.parent.is_empty() && read_parent(store, namespace, &links.parent)?.is_some_and(waits_for_this) {
         return Ok(true);

@@ -49,7 +49,8 @@ pub struct ListQuery {
 pub struct DeadLetterFilter {
     /// A part of the error, in lower case.
     pub error_contains: String,
-    /// The [`error_group`] of the error. Empty matches every group.
+    /// The [`error_group`] of the error: its text with `*` in place of ids, times and the like. Empty matches every
+    /// group.
     pub error_group: String,
     /// The earliest time at which it became a dead letter, inclusive. That time is the `due` of its position.
     pub died_from: Option<Timestamp>,
@@ -173,7 +174,8 @@ pub fn list(store: &dyn Read, query: &ListQuery, after: Option<Cursor>) -> Resul
         let mut read_up_to = after.filter(|cursor| cursor.lane == lane).map_or(Position::MIN, |cursor| cursor.position);
         scan.from = scan.from.max(read_up_to.next());
         loop {
-            // Every page reads at least one chunk, so that a list always advances.
+            // A page ends early if the caller's deadline is near. It reads at least one chunk, so that a list always
+            // advances.
             if rows_read >= ROWS_MAX || rows_read > 0 && store.is_out_of_time() {
                 return Ok(Page { items, next: Some(Cursor { lane, position: read_up_to }) });
             }

@@ -25,7 +25,7 @@ pub fn namespace(store: &dyn Read, name: &str) -> Result<Namespace, StoreError> 
 }
 
 /// Returns the namespace whose pause applies to a topic: the topic's own namespace, or else `*`, which stands for all
-/// namespaces.
+/// namespaces. Internal topics and alerts are exempt from these pauses.
 pub fn namespace_whose_pause_applies(
     store: &dyn Read,
     name: &str,

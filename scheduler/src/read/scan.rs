@@ -1,8 +1,9 @@
 //! Reads the triggers of a lane that match a filter, in chunks.
 //!
 //! A lane's triggers are spread over three tables: unfinished ones have trigger rows, merged successes are in runs, and
-//! other ended ones have history rows. A chunk reads a part of each table, and merges them by position. It ends where
-//! the shortest part ends. Lanes, tables and ranges that cannot match are skipped.
+//! other ended ones have *history rows*, under [`keys::individually_ended_index`]. A chunk reads a part of each table,
+//! and merges them by position. It ends where the shortest part ends. Lanes, tables and ranges that cannot match are
+//! skipped.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -84,6 +85,7 @@ fn oldest_ended(store: &dyn Read, query: &ListQuery) -> Result<Option<Position>,
         [] => Some(Position::MIN),
         [label] if label.key == PARENT_LABEL => get_trigger(store, &query.namespace, &label.value)?.map(|parent| {
             let links = parent.content.and_then(|content| content.links);
+            // The parent's generation at its creation. Older children belong to an earlier parent with the same id.
             let first = links.map_or(parent.ended_parent_first_generation, |links| links.first_generation);
             Position { due: parent.created, generation: Generation::from_number(first) }
         }),
@@ -149,6 +151,7 @@ impl<'a> LaneScan<'a> {
         // that, up to the millisecond after the watermark.
         let delayed_end = self.watermark.after(Delay::from_millis(2));
         let (from, to) = match &query.dead_letter_filter {
+            // The position of a dead letter has the time at which it was dead-lettered.
             Some(filter) => (filter.died_from, filter.died_to),
             None if self.positions_match_due_times() => (query.due_from, query.due_to.map(|to| to.max(delayed_end))),
             None => (None, None),

@@ -15,7 +15,7 @@ use super::meta;
 use super::scan::{CHUNK_ROWS, LaneScan};
 use super::view::TriggerView;
 
-/// The number of counters that may be read in place of one trigger.
+/// The number of minute counters that may be read for each trigger row that `rows_max` allows.
 const COUNTERS_PER_ROW: usize = 8;
 
 /// The number of triggers that match.

@@ -46,13 +46,13 @@ pub struct TriggerView {
     pub last_error: String,
     /// The payload, labels and other content. `None` once the trigger has ended.
     pub content: Option<Trigger>,
-    /// The log's latest decision about it.
+    /// The receipt of the latest decision about it, such as its scheduling, a failed attempt or its end.
     pub receipt: Receipt,
     /// The output of a completed trigger. It may be encrypted.
     pub output: Bytes,
     /// The parent of a child that has ended. Otherwise empty.
     pub former_parent: String,
-    /// The first generation of a parent that has ended. Otherwise 0.
+    /// For a parent that has ended, the generation with which it was created. Otherwise 0.
     pub ended_parent_first_generation: u64,
     /// Set if it is in the blocked lane.
     pub blocked_by: Option<Obstacles>,

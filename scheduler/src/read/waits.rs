@@ -37,6 +37,7 @@ pub fn oldest_unclosed_parents(
     scan_table(store, keys::PARENT_ROW, |_, value| {
         let parent: ParentRow = links::decode(value)?;
         if parent.namespace == namespace && !parent.counts.closed {
+            // `first_generation` is the generation with which the parent was created, so it orders the parents by age.
             oldest.insert((parent.first_generation, parent.id));
         }
         if oldest.len() > max {

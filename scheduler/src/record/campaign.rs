@@ -15,7 +15,7 @@ pub const LABEL: &str = "campaign";
 /// A partition's counts of one campaign.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct Campaign {
-    /// Triggers that have not ended, excluding dead letters.
+    /// Triggers that have not ended, whether or not they are due, excluding dead letters.
     #[prost(uint64, tag = "1")]
     pub waiting: u64,
     /// Dead letters that can still be requeued.

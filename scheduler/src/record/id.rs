@@ -14,13 +14,14 @@ use super::{FORMAT_VERSION, FieldReader, StoredReceipt, corrupt_row_error};
 /// The stored stage of a trigger. The public state of a `Live` trigger also depends on the watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// In a first-attempt lane: waiting, fired, or completed in a run.
+    /// In a first-attempt lane: waiting, fired, or even completed, because a run does not change the id's row.
     Live = 0,
     /// In the retry lane.
     Retry = 1,
     /// In the dead lane.
     Dead = 2,
-    /// Ended individually: cancelled, aborted, dropped, or completed by its own Complete command.
+    /// Ended individually, which means outside a run: cancelled, aborted, dropped from the dead letters, or completed
+    /// by its own `Complete` command.
     Ended = 3,
     /// In the blocked lane. Since feature level 4.
     Blocked = 4,
@@ -52,14 +53,15 @@ pub struct IdExtras {
     /// The local time of the first version, if it had one.
     #[prost(message, optional, tag = "2")]
     pub first_local_time: Option<LocalTime>,
-    /// The final receipt, if the trigger ended individually.
+    /// The receipt of the command that ended the trigger, if it ended outside a run.
     #[prost(message, optional, tag = "3")]
     pub final_receipt: Option<StoredReceipt>,
     /// The latest requests that changed the trigger, oldest first.
     #[prost(message, repeated, tag = "4")]
     pub recent_requests: Vec<PastRequest>,
-    /// The latest time in any request id that was evicted from `recent_requests`, plus one. An older request that is
-    /// not in that list may still be a duplicate.
+    /// A request id can be a UUID that contains its creation time. This is the latest such time among the requests that
+    /// were evicted from `recent_requests`, plus one. An older request that is not in that list may still be a
+    /// duplicate.
     #[prost(uint64, tag = "5")]
     pub requests_evicted_before_ms: u64,
     /// The latest request that replaced the trigger, if its content differs from that of the first version. Since
@@ -91,7 +93,7 @@ pub struct PastRequest {
     pub kind: u32,
     #[prost(message, optional, tag = "3")]
     pub receipt: Option<StoredReceipt>,
-    /// For a replacement or a Transact, the hash of its content. Since feature level 2.
+    /// For a replacement or a `Transact` (an atomic batch of commands), the hash of its content. Since feature level 2.
     #[prost(fixed64, tag = "4")]
     pub fingerprint: u64,
     /// For a Schedule, true if the id already had a trigger, which the request kept or replaced. Since feature level 2.

@@ -1,8 +1,8 @@
 //! The stored state of links: a part of each linked trigger's row, and the rows of parents, keys and follow-ups.
 //!
-//! A trigger is named by its id and its **first generation**, which stays the same until it ends. So a later trigger
-//! with the same id is never mistaken for it. Each row has a namespace and an id, from which a restore derives its
-//! partition.
+//! A trigger is named by its id and its **first generation**, which, unlike its current generation, stays the same
+//! until it ends. So a later trigger with the same id is never mistaken for it. Each row has a namespace and an id,
+//! from which a restore derives its partition.
 //!
 //! In this file, a **key** is a concurrency key: only as many of its triggers as it has **slots** may run at once. A
 //! trigger's **queue position** orders it among the triggers of its key.
@@ -26,7 +26,7 @@ pub const PARENT_LABEL: &str = "parent";
 pub struct TriggerLinks {
     #[prost(uint64, tag = "1")]
     pub first_generation: u64,
-    /// The number of the class of its first attempt, which the blocked lane does not show.
+    /// The number of the [`Class`] (the priority) of its first attempt, which the blocked lane does not show.
     #[prost(uint32, tag = "2")]
     pub first_attempt_class_number: u32,
     /// In the order of the request.
@@ -99,7 +99,8 @@ pub struct Dependency {
     /// The stored number of its [`TriggerStatus`]. 0 while the dependent waits for it.
     #[prost(uint32, tag = "2")]
     pub outcome_number: u32,
-    /// Copied from the row that records the dependency's end, so it may be encrypted.
+    /// The output of the dependency's job. It is copied from the row that records the dependency's end, so it may be
+    /// encrypted.
     #[prost(bytes = "bytes", tag = "3")]
     pub output: Bytes,
     /// The output was left out, because it would exceed the dependent's size limit.
@@ -181,7 +182,7 @@ pub struct ConcurrencyKey {
     /// The number of its [`QueuedTrigger`] rows.
     #[prost(uint64, tag = "6")]
     pub queue_length: u64,
-    /// The first of them. Scans start after it, so that they do not pass the rows that were deleted.
+    /// The first trigger in the queue. Scans start after it, so that they need not step over deleted rows.
     #[prost(message, optional, tag = "7")]
     pub queue_head: Option<ConcurrencyKeyMember>,
 }
@@ -262,7 +263,7 @@ pub fn decode<T: Message + Default>(value: &[u8]) -> Result<T, StoreError> {
     decode_message("link", value)
 }
 
-/// Reads and decodes the row with this key, if it exists.
+/// Reads and decodes the row with this store key, if it exists.
 pub fn get<T: Message + Default>(store: &dyn Read, key: &[u8]) -> Result<Option<T>, StoreError> {
     store.get(key)?.map(|value| decode(&value)).transpose()
 }

@@ -1,4 +1,5 @@
-//! The partition's metadata, and the values of fire records, releases and erasures.
+//! The partition's metadata, and the stored values of fire records, released ranges of lanes, and erasures of personal
+//! data.
 
 use crate::lane::Position;
 use crate::reply::FiringEntry;
@@ -16,7 +17,7 @@ pub struct Meta {
     /// The index of the latest applied entry.
     #[prost(uint64, tag = "2")]
     pub applied_index: u64,
-    /// The highest level of any entry applied.
+    /// The highest feature level of any applied entry.
     #[prost(uint32, tag = "3")]
     pub feature_level: u32,
     /// The cluster epoch, counted from 1. It changes when the cluster is restored from a backup.

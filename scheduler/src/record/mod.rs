@@ -3,9 +3,12 @@
 //! Records that are scanned in large numbers start with a few fixed fields, which can be read without decoding the
 //! rest. `trigger_ref` reads a trigger's row without copying it.
 //!
-//! `meta` has the partition's metadata, `former_leases` the lease durations that a topic had before they were
-//! shortened, and `error_group` reduces similar errors to one text. A *history row* remains of a trigger that ended
-//! outside a run. A [`RunGroup`] has the triggers of a run that one entry fired.
+//! `id` has the row that maps a trigger's id to its lane and position, and `meta` the partition's metadata.
+//! `former_leases` has the lease durations that a topic had before they were shortened, and `error_group` reduces
+//! similar errors to one text.
+//!
+//! [`EndedTriggerDetails`] is what remains of a trigger that ended outside a run. A [`RunGroup`] has the triggers of a
+//! run that one entry fired.
 
 pub mod campaign;
 mod error_group;
@@ -73,7 +76,7 @@ fn encode_message(row: &impl Message) -> Vec<u8> {
     value
 }
 
-/// Decodes the result of [`encode_message`]. `row` names the kind of row in the error.
+/// Decodes the result of [`encode_message`].
 fn decode_message<T: Message + Default>(row: &'static str, value: &[u8]) -> Result<T, StoreError> {
     T::decode(strip_format(row, value)?).map_err(|_| corrupt_row_error(row))
 }

@@ -16,7 +16,7 @@ pub const SERIES_TOPIC: &str = "bosingak.series";
 pub type Namespace = SetNamespace;
 
 impl Namespace {
-    /// Returns the pause or resume that the row contains.
+    /// Returns the row's pause state as a command. A command whose `pause` is `None` is a resume.
     pub fn to_pause_command(&self) -> SetPause {
         let namespace = self.namespace.clone();
         let pause = self.pause.clone();

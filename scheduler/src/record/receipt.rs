@@ -1,4 +1,5 @@
-//! The stored form of receipts. A receipt has a trigger's state, and the log index and time at which that was decided.
+//! The stored form of receipts. A receipt has an *outcome*, which is any state of a trigger, and the log index and time
+//! at which that was decided.
 
 use crate::command::FencingToken;
 use crate::lane::Generation;
@@ -19,7 +20,7 @@ pub struct StoredReceipt {
     /// The due time of that generation, in milliseconds.
     #[prost(uint64, tag = "3")]
     pub due_ms: u64,
-    /// The index of the entry that fired it, or 0 if it did not fire.
+    /// The index of the entry that fired the trigger, or 0 if it did not fire.
     #[prost(uint64, tag = "4")]
     pub fired_index: u64,
     /// Time of that entry, in milliseconds.

@@ -27,8 +27,10 @@ pub struct Topic {
     pub deleted: bool,
     /// Whether its namespace, or all namespaces, are paused.
     pub namespace_paused: bool,
-    /// This partition's share of the limits. Absent unless the topic has had a limit at feature level 3.
+    /// This partition's share of the rate and concurrency limits. Absent unless the topic has had a limit at feature
+    /// level 3 or later.
     pub share: Option<Box<Share>>,
+    /// Earlier, longer lease durations, which deliveries in flight may still have.
     pub former_lease_durations: LeaseDurationHistory,
     /// Indexed by class.
     pub lane_marks: [LaneMarks; Class::COUNT],
@@ -108,6 +110,7 @@ pub fn default_topic_settings() -> TopicSettings {
         rate_per_second_total: 0,
         concurrency_total: 0,
         pause: None,
+        // 0 selects the server's default target, and an unlimited run time.
         lateness_target_ms: 0,
         max_run_ms: 0,
         pause_stamp: 0,

@@ -30,7 +30,7 @@ pub struct Trigger {
     /// If the first delivery would be more than this late, the trigger is dead-lettered instead. 0 means no limit.
     #[prost(uint64, tag = "5")]
     pub skip_when_later_ms: u64,
-    /// The local time of this generation, if it had one.
+    /// The due time of this generation as the caller gave it, if that was a local time.
     #[prost(message, optional, tag = "6")]
     pub local_time: Option<LocalTime>,
     /// The requested due time in milliseconds plus one, if it was before the watermark. Otherwise 0.
@@ -84,8 +84,8 @@ pub struct EndedTriggerDetails {
     /// The id of its parent, or empty. Since feature level 5.
     #[prost(string, tag = "3")]
     pub parent: String,
-    /// If this trigger is a parent, its first generation, and otherwise 0. Children that are older than that belong to
-    /// an earlier parent with the same id. Since feature level 5.
+    /// If this trigger is a parent, the generation with which it was created, and otherwise 0. Children that are older
+    /// than that belong to an earlier parent with the same id. Since feature level 5.
     #[prost(uint64, tag = "4")]
     pub first_generation: u64,
 }

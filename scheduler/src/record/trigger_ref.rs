@@ -15,7 +15,7 @@ use super::{AttemptHistory, campaign, corrupt_row_error, decode_trigger_id};
 pub(crate) struct TriggerRef<'a> {
     pub shard_key: &'a str,
     pub retry: Option<RetryPolicy>,
-    /// The lateness above which the trigger is dead-lettered instead of delivered.
+    /// The lateness above which the trigger is dead-lettered instead of delivered. 0 means no limit.
     pub skip_when_later_ms: u64,
     /// The state of its earlier attempts; `None` before the first retry or failure.
     pub attempt_history: Option<Box<AttemptHistory>>,
@@ -26,7 +26,8 @@ pub(crate) struct TriggerRef<'a> {
 }
 
 impl<'a> TriggerRef<'a> {
-    /// Returns `None` if the row is damaged. It does not check the local time and the links.
+    /// Parses the fields that follow the id in a row. Returns `None` if they are damaged. It does not validate the
+    /// contents of the local time and the links.
     pub fn parse(mut rest: &'a [u8]) -> Option<Self> {
         let mut trigger = TriggerRef::default();
         while !rest.is_empty() {
@@ -75,6 +76,7 @@ fn parse_campaign(mut rest: &[u8]) -> Option<Option<&str>> {
                     name = Some(value);
                 }
             }
+            // Tag 15 states whether the campaign in the labels includes this trigger in its counts.
             (15, FieldValue::Number(number)) => is_counted = number != 0,
             _ => {}
         }

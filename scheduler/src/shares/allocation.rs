@@ -16,15 +16,16 @@ pub(super) struct PartitionDemand {
     pub reserved: u32,
     /// The amount that its running and waiting work could use.
     pub wanted: u32,
-    /// Since when it has wanted a share while owning none.
+    /// The time since which it has been *starved*: it wants some of the limit, but has none.
     pub starved_since: Option<Uptime>,
-    /// Whether it must give way to a starved partition.
+    /// Whether it must give up a unit to a starved partition, because it does not use its grant, or has had it long
+    /// enough.
     pub must_yield: bool,
-    /// Whether its grant must stay as it is, because its last assignment is not confirmed.
+    /// Whether its grant must stay as it is, because its leader has not yet confirmed the last change of the grant.
     pub is_grant_frozen: bool,
 }
 
-/// Returns the new grant of each partition. Increases use only the amount that no partition owns.
+/// Returns the new grant of each partition. Increases use only the amount that no partition has reserved.
 ///
 /// The units rotate among the partitions if the limit is too small to give one to each that wants it, or if a partition
 /// `has_starved_too_long`.
@@ -42,7 +43,8 @@ pub(super) fn divide(total: u32, claims: &[PartitionDemand], has_starved_too_lon
             }
         }
     }
-    // After a limit was lowered, running jobs may exceed it. Then no partition may reuse even its own slots.
+    // After a limit was lowered, running jobs may exceed it. Then no grant may grow, even within the partition's own
+    // reserved amount.
     let is_exceeded = claims.iter().map(|claim| u64::from(claim.reserved)).sum::<u64>() > u64::from(total);
     let mut grants: Vec<u32> = claims.iter().map(|claim| claim.granted).collect();
     // Starved partitions get the free amount first, then those that want more, the smallest grants first.

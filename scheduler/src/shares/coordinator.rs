@@ -7,8 +7,8 @@
 //! each hold one of the two limits and wait.
 //!
 //! Each partition enforces the rate with its own token bucket, so a move of rate must not create tokens. The rate is
-//! therefore divided into [units](super::rate_units) that each hold one token. A partition gives up a unit only when
-//! its token has been refilled, and the next partition gets the unit with that token.
+//! therefore divided into [units](super::total_rate_units) that each hold one token. A partition gives up a unit only
+//! when its token has been refilled, and the next partition gets the unit with that token.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ const RATE: usize = 1;
 /// The coordinator of one term of partition 0. See the [module documentation](super).
 ///
 /// It does no I/O. The caller passes it reports, sends the assignments that [`plan`](Self::plan) returns, and repeats
-/// those that stay [`unconfirmed`](Self::unconfirmed).
+/// the [`unconfirmed_assignments`](Self::unconfirmed_assignments).
 #[derive(Debug)]
 pub struct Coordinator {
     last_assignment_id: AssignmentId,
@@ -189,13 +189,12 @@ impl TopicDivision {
 }
 
 impl PartitionView {
-    /// Returns its claim to one limit. `is_awaited` means that a partition with an executor is starved of that limit.
+    /// Returns its demand for one limit. `is_awaited` means that a partition with an executor is starved of that limit.
     fn claim(&self, now: Uptime, state: &ShareState, limit: usize, is_awaited: bool) -> PartitionDemand {
         let Usage { partition_share: part, wanted, .. } = usage(state, limit);
         let assigned = self.unconfirmed.and_then(|(_, grants)| grants);
         let granted = assigned.map_or(part.granted, |grants| [grants.slots, grants.rate][limit]);
-        // Owned is what no other partition may use: the amount that the partition reports as `reserved`, or a larger
-        // grant that it has not confirmed yet.
+        // A grant that the partition has not confirmed yet also counts as reserved, so that no other partition gets it.
         let reserved = part.reserved.max(granted);
         let held_for = now.since(self.share_received_at);
         // A partition keeps its slots while it waits for the rate. Otherwise it might never have both at once.

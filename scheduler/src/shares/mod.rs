@@ -4,8 +4,8 @@
 //! parts move to where the work is. For each limit, a partition has three amounts:
 //!
 //! - **granted**: what it may use for new deliveries;
-//! - **reserved**: what no other partition may use. After a decrease, it exceeds the grant until running work has
-//!   ended;
+//! - **reserved**, or **owned**: what no other partition may use. After a decrease, it exceeds the grant until running
+//!   work has ended;
 //! - **wanted**: what its running and waiting work could use. A partition that wants some and has none is **starved**.
 //!
 //! A concurrency limit is counted in **slots**, one for each delivery. Here two of four slots move:
@@ -96,7 +96,7 @@ pub struct Usage {
     pub total_limit: u32,
     #[prost(message, required, tag = "2")]
     pub partition_share: ShareOfLimit,
-    /// The amount that is in use, and that waiting work could use.
+    /// The amount that is in use, plus the amount that waiting work could use.
     #[prost(uint32, tag = "3")]
     pub wanted: u32,
 }

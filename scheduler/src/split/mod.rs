@@ -6,7 +6,7 @@
 //! gives the same children.
 //!
 //! A **slot** is a hash slot here: each child serves some of the parent's. Every table needs a rule. A row without one
-//! fails the split, and so does a row whose owner belongs to no child.
+//! fails the split, and so does a row whose record or trigger, its [`RowOwner`], belongs to no child.
 //!
 //! The count of completions moves with the completions that still have rows. The rest goes to the first child, which
 //! keeps the parent's partition number.
@@ -16,8 +16,8 @@
 //! raise the epoch, the term and the log index of every partition.
 //!
 //! Pending cross-partition steps, such as the debit of a wallet, need no change. A step names the wallet's user, not a
-//! partition, and the wallet's stored responses move with the wallet. No stored receipt or provider key contains a
-//! partition number.
+//! partition, and the wallet's stored responses move with the wallet. No stored receipt, and no idempotency key for a
+//! provider, contains a partition number.
 
 mod campaigns;
 mod links;
@@ -115,11 +115,11 @@ enum TableRule {
     Runs,
     /// By the slot of the ended trigger, which lists find through this row.
     History,
-    /// With the history row that it refers to.
+    /// These rows schedule the deletion of history rows. Each goes with its history row.
     Expiries,
     /// The key is a hash that hides the slot, so the row goes with the trigger, run item or history row that it names.
     Ids,
-    /// By the slot of the trigger whose children are counted.
+    /// The counts of a parent trigger's child triggers go by the slot of that parent trigger.
     ParentTriggers,
     /// By the slot of the concurrency key, which is that of its triggers.
     ConcurrencyKeys,
@@ -147,6 +147,7 @@ fn rule_for_table(tag: u8) -> Option<TableRule> {
         | keys::FIRE_RECORD
         | keys::RELEASED_RANGE
         | keys::NAMESPACE => TableRule::CopiedToAll,
+        // `ERASURE` lists the log entries that erased personal data.
         keys::DELETED_TOPIC_VERSION | keys::ERASURE => TableRule::CopiedToAll,
         keys::TOPIC => TableRule::Topics,
         keys::TRIGGER => TableRule::Triggers,

@@ -1,7 +1,7 @@
 //! Divides the triggers of a partition, with their id rows, runs, history and counters.
 //!
 //! The parent is the partition that is split, and the children replace it. An id row maps a trigger's id to its
-//! position. A history row holds a trigger that ended outside a run.
+//! position. A history row, in `INDIVIDUALLY_ENDED_INDEX`, holds the id of a trigger that ended outside a run.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +25,7 @@ use super::{FIRST_CHILD, RowOwner, Split};
 pub(super) struct TriggerDivider {
     /// Indexed by topic number.
     topics: Vec<Topic>,
+    /// Decides which rows have outlived their retention.
     retention_marks: RetentionMarks,
     watermark: Timestamp,
     /// The parent's id rows, without those that a compaction may drop.
@@ -58,7 +59,8 @@ impl TriggerDivider {
         &self.topics
     }
 
-    /// Divides the trigger rows and counts them. [`divide_runs`](Self::divide_runs) subtracts the completed ones.
+    /// Divides the trigger rows and counts them as unfinished. [`divide_runs`](Self::divide_runs) subtracts the
+    /// completed ones.
     pub fn divide_rows(&mut self, split: &mut Split<'_>) -> Result<(), StoreError> {
         split.for_each_row(keys::TRIGGER, |split, key, value| {
             let trigger = self.route_row(split, key, value)?;
@@ -167,7 +169,7 @@ impl TriggerDivider {
             let (part, last_counter) = parts.entry(trigger.child).or_insert_with(|| (empty_group(), 0));
             part.push(position.generation, id, executor, token_counter, std::mem::replace(last_counter, token_counter));
             move_completion(split, trigger)?;
-            // If the completed trigger still has its row, `divide_rows` has moved its id row and counted it as
+            // If the completed trigger still has its row, `divide_trigger_rows` has moved its id row and counted it as
             // unfinished.
             if position >= floor
                 && let Some(row) = split.parent.get(&keys::trigger(lane, position))?

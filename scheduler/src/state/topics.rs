@@ -1,4 +1,6 @@
-//! An in-memory copy of the topics and lane marks, derived only from their rows.
+//! An in-memory copy of the topics and of their lanes' marks, such as the floor, derived only from their rows.
+//!
+//! A topic's *number* is its [`TopicId`]. A deleted topic stays in the list, with `deleted` set.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

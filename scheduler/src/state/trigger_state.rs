@@ -44,7 +44,7 @@ pub(crate) enum TriggerState {
     Retrying,
     /// A dead letter that can still be requeued.
     Dead,
-    /// Cancelled, aborted, dropped, or completed outside a run.
+    /// Cancelled before it fired, aborted, dropped from the dead letters, or completed outside a run.
     EndedIndividually,
 }
 
@@ -59,7 +59,8 @@ impl TriggerState {
     }
 }
 
-/// Returns the state of an id's trigger, or `None` if it is past its retention.
+/// Returns the state of the trigger to which `record`, a row of the index by id, points. Returns `None` if the trigger
+/// is past its retention.
 ///
 /// The result depends only on replicated rows and the watermark, not on whether expired rows have been removed yet.
 pub(crate) fn state_if_retained(
@@ -127,6 +128,7 @@ pub(crate) fn find_run(store: &dyn Read, lane: LaneId, position: Position) -> Re
 
 /// Returns the receipt of a trigger that was completed in a run.
 pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) -> Result<Receipt, StoreError> {
+    // A group has the run's triggers that one entry fired, and `item` is this trigger's index in it.
     let (group, item) =
         run.find_group_and_index(position.generation.place_in_entry()).ok_or_else(|| corrupt_row_error("run"))?;
     Ok(Receipt {
@@ -142,7 +144,7 @@ pub(crate) fn run_receipt(position: Position, completing_index: u64, run: &Run) 
     })
 }
 
-/// Reads the id and the trigger from the row that an id row refers to. A missing row means corruption.
+/// Reads the id and the trigger from a trigger's row in its lane. A missing row means corruption.
 pub(crate) fn read_row(store: &dyn Read, lane: LaneId, position: Position) -> Result<(String, Trigger), StoreError> {
     decode_trigger(&read_encoded_row(store, lane, position)?)
 }
@@ -152,7 +154,7 @@ pub(crate) fn read_encoded_row(store: &dyn Read, lane: LaneId, position: Positio
     store.get(&keys::trigger(lane, position))?.ok_or_else(|| corrupt_row_error("trigger"))
 }
 
-/// Reads the history row of a trigger that ended individually.
+/// Reads the details that are kept of a trigger that ended outside a run.
 pub(crate) fn read_history(store: &dyn Read, record: &IdRecord) -> Result<EndedTriggerDetails, StoreError> {
     store
         .get(&keys::individually_ended_index(record.lane, record.position))?

@@ -1,5 +1,5 @@
-//! Checks the counts of campaigns against their triggers. A campaign is the triggers of a topic that have the same
-//! campaign label. Ended triggers have no labels, so only the unfinished ones can be counted.
+//! Checks the counts of campaigns against their triggers. Ended triggers have no labels, so only the unfinished ones
+//! can be counted: the dead letters, and the *waiting* triggers, which are all others, fired or not.
 //!
 //! Each problem is reported with its consequence, a constant from `describe`.
 

@@ -1,7 +1,7 @@
 //! Checks the counters against the rows that they count. A **minute counter** has the number of a lane's triggers that
 //! are due in one minute. A lane's **tally** is what the earlier scans have counted in it.
 //!
-//! A counter's value has 8 bytes. Its key has 5, or 13 with a minute.
+//! A counter's value has 8 bytes. Its key has 5 bytes, or 13 for a minute counter.
 
 use crate::keys;
 use crate::lane::{Class, LaneId, Position, TopicId};

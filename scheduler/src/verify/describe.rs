@@ -72,6 +72,7 @@ pub fn row(key: &[u8], topics: &[Option<Topic>]) -> String {
             Some((until, hash)) => format!("expiry of the id with the hash {}, visible until {until}", hex(&hash.0)),
             None => "expiry of an id with a malformed key".to_owned(),
         },
+        // An index of the triggers that ended outside a run, for lists.
         Some(&keys::INDIVIDUALLY_ENDED_INDEX) => format!("history{}", lane_and_position()),
         Some(&keys::LINKED_COUNT) => match parse_topic_number(key) {
             Some(number) => format!("counter of triggers with links of {}", topic(number, topics)),

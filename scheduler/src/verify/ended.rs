@@ -1,5 +1,6 @@
-//! Checks the rows of triggers that ended individually, and not in a run. Each has a **history row**, by which lists
-//! find it, and an **expiry row**, by which the sweep finds the history row to delete it after the retention.
+//! Checks the rows of triggers that ended individually, and not in a run. Each has a **history row** in
+//! `INDIVIDUALLY_ENDED_INDEX`, by which lists find it, and an **expiry row**, by which the sweep finds the history row
+//! to delete it after the retention. Its **id row** maps its id to its stage and position.
 
 use crate::keys::{self, IdHash};
 use crate::lane::Position;
@@ -21,6 +22,7 @@ impl Verifier<'_> {
     /// Checks one expiry row, and adds one to `referenced_count` if its history row exists.
     fn check_expiry(&mut self, key: &[u8], history_key: &[u8], referenced_count: &mut u64) -> Result<(), StoreError> {
         self.summary.ended_individually += 1;
+        // The key has the table's byte, 8 bytes for the end of the retention, and 16 for the hash of the id.
         let Some((visible_until, hash)) = keys::expiry_fields(key).filter(|_| key.len() == 25) else {
             return self.report_malformed_key_and_continue(key);
         };
@@ -72,6 +74,7 @@ impl Verifier<'_> {
             && record.visible_until == visible_until
             && (record.lane, record.position) == (lane, position);
         if is_same_trigger {
+            // The verifier compares this count with the number of id rows that need an expiry row.
             self.found_id_target_counts.expiry_rows += 1;
         } else if visible_until > self.watermark() {
             let id_position = describe::position(record.position);

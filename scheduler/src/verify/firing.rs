@@ -1,5 +1,5 @@
 //! Checks the rows that record which log entry fired a trigger. A **fire record** maps a time of the watermark to the
-//! entry that set it. A **release** has the positions that one entry fired in a paused or rate-limited lane.
+//! entry that set it. A **released range** has the positions that one entry fired in a paused or rate-limited lane.
 
 use crate::keys;
 use crate::record::{decode_fire_record_index, decode_released_range};

@@ -13,7 +13,8 @@ use super::{ReferenceCounts, Verifier, describe};
 /// The row that an id row refers to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum IdTarget {
-    /// A trigger row. If the command `ClearCompleted` has deleted that row, it is an item of a run instead.
+    /// A trigger row. If the command `ClearCompleted` has deleted that row early, while it was above the floor, it is
+    /// an item of a run instead.
     TriggerRow,
     /// An item of a run, whose trigger row is deleted.
     RunItem,
@@ -187,6 +188,7 @@ impl Verifier<'_> {
         let (from, to) = keys::run_range(lane, position);
         let mut is_in_run = false;
         self.store.scan(&from, &to, &mut |_, value| {
+            // A run groups its items by the log entry that fired them.
             if let Ok(run) = Run::decode(value)
                 && let Some((group, item)) = run.find_group_and_index(command_index)
             {

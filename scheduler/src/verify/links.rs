@@ -20,7 +20,8 @@ use super::{Verifier, describe};
 /// A move that a stored follow-up will make. The hashes are those of ids and concurrency keys.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PendingMove {
-    /// A dependent gets the result of a dependency. Its first generation identifies it, because that never changes.
+    /// A dependent gets the result of a dependency. Its *first generation* identifies it: unlike its current
+    /// generation, that stays the same until it ends.
     DependencyResult {
         dependency: [u8; 16],
         dependent: u64,
@@ -197,7 +198,7 @@ impl Verifier<'_> {
                     },
                 );
             }
-            // `closed`: the caller has declared that all children are scheduled.
+            // `closed`: the client has declared that it has scheduled all children of this parent.
             if counts.closed
                 && counts.pending == 0
                 && !verifier.link_facts.pending_moves.contains(&PendingMove::UnblockParent(hash.0))
@@ -234,7 +235,7 @@ impl Verifier<'_> {
         let Some((stage, lane, position)) = location.filter(|location| location.0 != Stage::Ended) else {
             return Ok(None);
         };
-        // A `Live` trigger is in the lane of its first attempt. It keeps that stage if it completes in a run.
+        // The stage `Live` only means "in the lane of its first attempt". A trigger keeps it if it completes in a run.
         let has_fired = match stage {
             Stage::Live => self.lane_marks(lane).has_fired(position, self.watermark()),
             _ => stage != Stage::Blocked,

@@ -106,6 +106,7 @@ pub fn check_rows(store: &dyn Read, on_problem: &mut dyn FnMut(Problem)) -> Resu
     verifier.check_namespaces()?;
     verifier.check_lanes()?;
     verifier.check_fire_records()?;
+    // A released range has the positions that one entry fired in a paused or rate-limited lane.
     verifier.check_released_ranges()?;
     verifier.check_follow_ups()?;
     verifier.check_triggers()?;
@@ -276,7 +277,7 @@ impl Verifier<'_> {
     /// Reports rows that belong to no known table, and counts the domain rows.
     fn check_unknown_rows(&mut self) -> Result<(), StoreError> {
         let store = self.store;
-        // `IN_CAMPAIGNS_COUNT` is the highest tag of the scheduler's tables.
+        // `UNFINISHED_CAMPAIGN_TRIGGERS_COUNT` is the highest tag of the scheduler's tables.
         let first_unused_tag = keys::IN_CAMPAIGNS_COUNT + 1;
         // The first byte of a key is the tag of its table. These are the gaps between the tags in use.
         for (from, to) in
@@ -309,7 +310,7 @@ impl Verifier<'_> {
     }
 }
 
-/// Returns whether this lane has minute counters.
+/// Returns whether this lane has rows that count its triggers by the minute in which they are due.
 fn has_minute_counters(lane: LaneId) -> bool {
     lane.class() != Class::Dead
 }

@@ -103,6 +103,7 @@ impl Verifier<'_> {
                     describe::IMPACT_REPLICA_DIVERGES,
                 );
             }
+            // Each count is the number of consecutive items that one executor completed.
             let successes_with_executor: u64 = group.executor_counts.iter().map(|&count| u64::from(count)).sum();
             if successes_with_executor != group.places_in_entry.len() as u64 {
                 let message = format!(
@@ -114,9 +115,8 @@ impl Verifier<'_> {
         }
     }
 
-    /// Returns whether the id of a run's item was restarted: it was scheduled again within its retention, and so no
-    /// longer refers to that item. A row at the item's position, in the index of individually ended triggers, marks
-    /// this.
+    /// Returns whether the id of a run's item was scheduled again within its retention, and so no longer refers to that
+    /// item. This is recorded by a row at the item's position, in the index of triggers that ended outside a run.
     pub(super) fn was_id_scheduled_again(&self, lane: LaneId, position: Position) -> Result<bool, StoreError> {
         Ok(self.meta.feature_level >= LEVEL_0_3
             && self.store.get(&keys::individually_ended_index(lane, position))?.is_some())
@@ -162,6 +162,7 @@ impl Verifier<'_> {
             Some(Ok(location)) => Some(location),
             None => None,
         };
+        // A completion in a run does not change the stage in the id's row.
         if location == Some((Stage::Live, lane, position)) {
             *(if is_above_floor {
                 &mut self.found_id_target_counts.trigger_rows

@@ -173,7 +173,7 @@ impl Verifier<'_> {
     fn check_lane_marks(&mut self, topic: &Topic, class: Class) {
         let lane = LaneId::new(topic.id, class);
         let key = keys::lane(lane);
-        // Every trigger before the `forgotten` mark is past its retention.
+        // Every trigger before the retention floor is past its retention. Findings call it the "forgotten mark".
         let LaneMarks { floor, retention_floor: forgotten, released } = topic.lane_marks[class as usize];
         let watermark = Position::last_possible_at(self.watermark());
         if floor > watermark {
@@ -190,6 +190,7 @@ impl Verifier<'_> {
         if !class.is_deliverable() && floor > Position::MIN {
             self.report(&key, "a dead or blocked lane must not have a floor", describe::IMPACT_TRIGGER_LOST);
         }
+        // The retry, dead and blocked classes sort after those of first attempts.
         if class >= Class::Retry && forgotten > Position::MIN {
             self.report(&key, "only a first-attempt lane may have a forgotten mark", describe::IMPACT_REPLICA_DIVERGES);
         }

@@ -1,5 +1,5 @@
-//! Checks trigger rows against their id rows, the runs that record their successes, and the counters of triggers that
-//! are due in each minute.
+//! Checks trigger rows against their id rows (the index from a trigger's id to its lane and position), the runs that
+//! record their successes, and the counters of triggers that are due in each minute.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

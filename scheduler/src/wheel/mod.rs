@@ -125,7 +125,7 @@ struct ActiveSplit {
     expected_counts: Option<Vec<(LaneId, i64)>>,
 }
 
-/// Running totals.
+/// Running totals of the counts in all slots.
 #[derive(Debug, Default)]
 struct PendingTotals {
     total: i64,
@@ -328,12 +328,12 @@ impl Wheel {
         self.pending_totals.total.max(0) as u64
     }
 
-    /// Returns [`Wheel::pending`] for one lane.
+    /// Returns [`Wheel::not_yet_due_count`] for one lane.
     pub fn pending_in_lane(&self, lane: LaneId) -> u64 {
         self.pending_totals.lanes.get(lane.number() as usize).map_or(0, |count| (*count).max(0) as u64)
     }
 
-    /// Returns [`Wheel::pending`] for every lane with pending triggers.
+    /// Returns [`Wheel::not_yet_due_count`] for every lane in which it is not zero.
     pub fn pending_by_lane(&self) -> LaneCounts {
         let numbered = (0..).zip(&self.pending_totals.lanes);
         LaneCounts::from_counts(numbered.filter_map(|(number, count)| Some((LaneId::from_number(number)?, *count))))

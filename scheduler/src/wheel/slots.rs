@@ -23,7 +23,7 @@ enum Pages {
     Sparse(BTreeMap<u64, Box<Page>>),
 }
 
-/// Holds pages `base .. base + 64`. Page `p` is at index `p % 64`.
+/// Holds pages `first_page .. first_page + 64`. Page `p` is at index `p % 64`.
 #[derive(Debug)]
 struct Ring {
     base: u64,
@@ -40,7 +40,7 @@ struct Page {
 }
 
 impl LevelSlots {
-    /// Creates a bounded level. Its slots in use must lie within 63 × 64 of the `first_kept` last given to
+    /// Creates a bounded level. Its slots in use must lie within 63 × 64 slots after the `first_kept` last given to
     /// [`Self::drop_before`].
     pub(super) fn ring() -> Self {
         let pages = (0..PAGES_IN_RING).map(|_| Page::default()).collect();
@@ -149,7 +149,7 @@ impl LevelSlots {
             Pages::Ring(ring) => {
                 let from = from.max(ring.base);
                 let bits_ahead = if ring.contains(from) {
-                    // After the rotation, the base page's bit is the lowest.
+                    // After the rotation, the first page's bit is the lowest.
                     ring.occupied.rotate_right((ring.base % PAGES_IN_RING) as u32) >> (from - ring.base)
                 } else {
                     0

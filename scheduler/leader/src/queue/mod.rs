@@ -46,7 +46,8 @@ pub struct Queue<R> {
     waiting: VecDeque<QueuedCommands<R>>,
     command_count: usize,
     bytes: usize,
-    /// Whether a full batch must wake the proposer. Otherwise it is busy, and will check again by itself.
+    /// Whether a full batch must wake the *proposer*, the task that takes batches from this queue and proposes them.
+    /// Otherwise it is busy, and will check again by itself.
     batch_wakes_proposer: bool,
     round_state: RoundState,
     /// When the latest entry was created.

@@ -74,7 +74,7 @@ pub struct Rounds<P> {
 }
 
 impl<P> Rounds<P> {
-    /// `busy_round_calls` is [`BUSY_ROUND_CALLS_MIN`], or fewer to test lingering under light load.
+    /// `busy_round_calls_min` is [`BUSY_ROUND_CALLS_MIN`], or fewer to test lingering under light load.
     pub fn new(busy_round_calls: usize) -> Rounds<P> {
         let origin = Duration::ZERO;
         Rounds {
@@ -101,7 +101,7 @@ impl<P> Rounds<P> {
         self.next_firings.insert(partition, at);
     }
 
-    /// Records a delivery whose report cannot wait.
+    /// Suspends deferrals for [`DEFERRAL_SUSPENSION`]. Call it after a delivery whose report cannot wait.
     pub fn suspend_deferrals(&mut self, now: Timestamp) {
         self.deferrals_resume_at = now.after(DEFERRAL_SUSPENSION);
     }

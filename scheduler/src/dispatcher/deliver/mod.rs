@@ -43,7 +43,8 @@ pub(super) struct NamespaceRoundRobin {
 }
 
 impl NamespaceRoundRobin {
-    /// Returns whether a topic of the namespace has rows in this lane, and an executor with credit for them.
+    /// Returns whether a topic of the namespace may have rows in the lane with this index, and has an executor with
+    /// credit for them.
     fn can_deliver(&self, lane: usize, topics: &Topics, sessions: &Sessions) -> bool {
         self.topics.iter().filter_map(|id| topics.get(id)).any(|topic| {
             topic.lanes[lane].has_backlog()
@@ -146,7 +147,8 @@ impl Dispatcher {
         Ok(yielded + self.deliver_priorities(now, namespace_index, 0, max - yielded, source, actions)?)
     }
 
-    /// Dispatches a namespace's rows of the priority `highest` and below.
+    /// Dispatches up to `max` rows of a namespace that have the priority `highest` or a lower one, and returns their
+    /// number. A priority is an index into [`LANES_BY_PRIORITY`], so 0 is the highest.
     fn deliver_priorities(
         &mut self,
         now: Now,

@@ -63,7 +63,7 @@ impl Dispatcher {
         visit: &TopicVisit<'_>,
         actions: &mut Vec<Action>,
     ) -> Result<usize, StoreError> {
-        // The steps of a visit borrow both the topic and the dispatcher, so they must not use `self.topics`.
+        // A visit borrows both the topic and the dispatcher, so `self.topics` is moved out, and is empty meanwhile.
         let mut topics = std::mem::take(&mut self.topics);
         let progress = topics.get_mut(&id).and_then(|topic| self.visit_topic(id, topic, visit, actions));
         self.topics = topics;
@@ -89,6 +89,7 @@ impl Dispatcher {
         visit: &TopicVisit<'_>,
         actions: &mut Vec<Action>,
     ) -> Option<VisitProgress> {
+        // Here a poll is one call of `Dispatcher::poll`, not an executor's call for work.
         if topic.exhausted_in_poll[visit.priority] == self.delivery.poll_number || !has_backlog(topic, visit) {
             return None;
         }
@@ -187,6 +188,7 @@ impl Dispatcher {
                     visit.row_source,
                 ) {
                     Ok(true) => {}
+                    // Nothing was read. If that was for lack of space, make room and try again.
                     Ok(false) if lane.is_lookahead_full(&self.config) && lane.trim_hottest_shard(free_credits) => {}
                     Ok(false) => break,
                     // Rows that are already ready are still dispatched.
@@ -224,13 +226,13 @@ impl Dispatcher {
             let lane = &mut topic.lanes[lane_index];
             let token = self.leases.next_token(&self.term);
             lane.mark_leased(row.position);
-            // A lease without an executor keeps the row from being dispatched until it is snoozed.
+            // A lease with an empty executor name keeps the row from being dispatched until it is snoozed.
             self.leases.insert(Lease { token, ..Lease::new(row.location(lane.id), row.id.clone(), "".into()) });
             progress.suspects.push(row.position.generation);
             return Some(());
         }
         progress.rows_taken += 1;
-        // Retries are counted, so that they regularly yield to lower priorities.
+        // The *retry debt* counts dispatched retries, so that they regularly yield to lower priorities.
         if let Some(debt) =
             retry_debt_of(&mut self.round_robin_by_namespace[topic.namespace_index].retry_debts, lane_index)
         {
@@ -298,7 +300,7 @@ impl Dispatcher {
         self.leases.insert(new_lease);
         let lane = &topic.lanes[lane_index];
         // An earlier leader may have dispatched a row that existed before this term. A retry keeps its old generation,
-        // so only the token of its report can show that.
+        // so only the fencing token in an executor's report can show that.
         let is_inherited = !lane.id.class().is_retry() && row.position.generation.log_index() < self.term.first_index;
         let is_certainly_first = lane.is_first_delivery(row.position) && !is_inherited;
         // A delivery is *in doubt* if an earlier delivery of the row, in this lane, may have had an effect.
@@ -399,6 +401,7 @@ fn has_backlog(topic: &TopicState, visit: &TopicVisit<'_>) -> bool {
 fn visit_limits(topic: &mut TopicState, visit: &TopicVisit<'_>, sessions: &Sessions) -> VisitLimits {
     let concurrency = topic.usable_concurrency_slots(sessions).map_or(usize::MAX, |free| free as usize);
     let rate = topic.partition_rate_limit_milli().filter(|_| !injected_bugs::is_enabled(Bug::IgnoresDeliveryRate));
+    // The share is unusable while this partition has none of the topic's rate, or is about to give some away.
     let is_share_unusable = rate.is_some() && topic.is_rate_share_unusable();
     let rate = rate.filter(|_| !is_share_unusable);
     let rate_tokens = match rate {
@@ -419,7 +422,7 @@ fn has_starving_member(lane: &LaneState, free_credits: &[u32]) -> bool {
 type QueueHeads = BinaryHeap<Reverse<(Position, usize, usize)>>;
 
 /// Pushes the member's first ready row onto `heads`. Returns true instead if that row fired before the log index
-/// `hold_back_before`, and so must wait for the end of the grace period.
+/// `defer_fired_before_index`, and so must wait for the end of the grace period.
 fn push_head(
     heads: &mut QueueHeads,
     lane: &LaneState,

@@ -61,7 +61,8 @@ pub(super) struct LaneState {
     queues: Vec<VecDeque<FiredRow>>,
     pub ready_count: usize,
     pub ready_bytes: usize,
-    /// Shards with so many waiting rows that they would fill the look-ahead. Only their first rows are ready.
+    /// Shards with so many waiting rows that they would fill the look-ahead. Only their first rows are ready. The later
+    /// ones are dropped from memory, and will be read again.
     pub hot_shards: BTreeMap<u16, HotShard>,
     /// Rows with a concurrency key are deferred if they fired before this log index, because an earlier leader may have
     /// delivered them. 0 after the grace period, in which executors report such deliveries.
@@ -89,7 +90,8 @@ pub(super) struct LaneState {
     pub may_have_unreleased: bool,
     /// A cached count of released but unread rows: (cursor, released mark, count).
     pub cached_released_unread_count: Option<(Position, Position, u64)>,
-    /// A cached count of the due rows from a cursor on, for reports on shares.
+    /// A cached count of the due rows from a cursor on: (cursor, count). The partition reports it as demand for its
+    /// share.
     pub cached_due_row_count: Option<(Position, u32)>,
     /// Successes that wait to be merged into a run.
     pub successes_awaiting_run: Vec<PendingSuccess>,

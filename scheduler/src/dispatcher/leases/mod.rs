@@ -1,8 +1,8 @@
 //! Deliveries in flight: which executor works on which trigger, with which token, and until when.
 //!
 //! ```text
-//!         dispatch             report or expiry              the log decides
-//! ready ------------> Working ------------------> Deciding -----------------> removed
+//!         dispatch             report or expiry                         the log decides
+//! ready ------------> Working ------------------> AwaitingLogDecision -----------------> removed
 //!   ^                  |   ^                        |
 //!   +--- taken back ---+   +--- success rejected ---+
 //! ```
@@ -55,7 +55,7 @@ impl Dispatcher {
         result
     }
 
-    /// Restarts the maximum run time of work whose handlers have not started yet. Call it before
+    /// Restarts the clock of the maximum run time for these leases, whose handlers have not started yet. Call it before
     /// [`extend_leases`](Self::extend_leases).
     pub fn restart_max_run_time(&mut self, now: Now, leases: &[ExecutorLeaseRef]) {
         for lease in leases {
@@ -81,9 +81,9 @@ impl Dispatcher {
         }
     }
 
-    /// Returns when a lease that is granted now expires, for work that started at `started`. It lasts at least
-    /// `stated_duration`, which the executor received with the delivery, because an executor does not learn that its
-    /// topic's lease duration was lowered.
+    /// Returns when a lease that is granted now expires, for work that started at `started_at`. It lasts at least
+    /// `duration_sent_to_executor`, because an executor does not learn that its topic's lease duration was lowered. A
+    /// small margin is added, because the executor counts the lease from the time at which it receives it.
     pub(super) fn lease_deadline(&self, now: Now, lane: LaneId, started: Uptime, stated_duration: Delay) -> Uptime {
         let lease = self.topics.get(&lane.topic()).map_or(Delay::ZERO, |topic| topic.lease_duration());
         now.uptime

@@ -1,5 +1,6 @@
 //! Schedules **suspects**: jobs whose expired leases suggest that they crash executors. A suspect runs alone, so its
-//! executor claims (starts) it only when idle. Until then, it uses a slot of the topic's concurrency limit.
+//! executor claims (starts) it only when idle. While it waits for that, it already takes a *slot*: it counts against
+//! the topic's concurrency limit.
 //!
 //! To keep those slots free most of the time, all suspects of a topic are offered together. If one is not claimed soon
 //! after its due time, the partition snoozes (postpones) it and all others until the next multiple of
@@ -51,8 +52,8 @@ impl TopicState {
 }
 
 impl Dispatcher {
-    /// Snoozes a suspect until the next time for offers. This goes through the log, so that no later leader grants its
-    /// claim.
+    /// Snoozes a suspect until the next time for offers. This goes through the log, so that no later leader lets the
+    /// executor claim the withdrawn offer.
     pub(in crate::dispatcher) fn snooze_suspect(&mut self, now: Now, generation: Generation) {
         let Some(lease) = self.leases.get(generation) else { return };
         let until_next_offer_ms = OFFER_INTERVAL_MS - now.time.as_millis() % OFFER_INTERVAL_MS;

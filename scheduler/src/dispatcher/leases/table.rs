@@ -13,8 +13,8 @@ use crate::lane::{Generation, LaneId, Position};
 use crate::reply::FiringEntry;
 use crate::time::{Delay, Uptime};
 
-/// A row whose outcome the log has not decided. It was dispatched, or is kept from dispatch while a command skips,
-/// aborts or withdraws it.
+/// A trigger's row whose outcome the log has not decided. It was dispatched, or is kept from dispatch while a proposed
+/// command ends it without an executor, such as an abort.
 #[derive(Clone, Debug)]
 pub struct Lease {
     pub lane: LaneId,
@@ -28,7 +28,8 @@ pub struct Lease {
     pub executor: Arc<str>,
     /// The session may be closed, because a lease outlives its session.
     pub session: SessionId,
-    /// Whether a unary poll received it. The hello message of a reconnecting executor never lists such a lease.
+    /// Whether a poll received it. An executor that reconnects its stream reports the leases that it holds, but never
+    /// such a lease.
     pub is_poll: bool,
     /// Identifies the executor process or the poll: the
     /// [`Hello::process_or_poll_id`](crate::dispatcher::Hello::process_or_poll_id) of its session.
@@ -50,6 +51,7 @@ pub struct Lease {
     pub phase: LeasePhase,
     /// Whether this was a late first delivery, and has been counted as late.
     pub is_late: bool,
+    /// The progress that the executor last reported.
     pub progress: Option<Arc<WorkProgress>>,
 }
 
@@ -118,7 +120,8 @@ impl Leases {
         self.token_counter
     }
 
-    /// Returns the number of attempts that ended without a report in this term.
+    /// Returns the number of attempts in this term that failed because their lease was lost before the executor
+    /// reported an outcome.
     pub fn unreported_attempt_count(&self) -> u64 {
         self.unreported_attempt_count
     }

@@ -17,8 +17,8 @@ impl Dispatcher {
         }
     }
 
-    /// Takes back the deliveries of polls whose responses never reached this executor. The session and the leases of a
-    /// poll have its id in `process_or_poll_id`, which is 0 if the executor gave none.
+    /// Takes back the deliveries of the polls whose responses this executor reports as lost. The executor chooses a
+    /// poll's id. The poll's session and leases store it in `process_or_poll_id`, which is 0 if the executor gave none.
     pub(in crate::dispatcher) fn take_back_lost_polls(
         &mut self,
         now: Now,
@@ -67,8 +67,10 @@ impl Dispatcher {
         if let Some(lane) = self.topics.lane_mut(lane_id) {
             // `put_back_row` drops the lane's ready rows: those that are in memory and wait for an executor.
             self.total_ready_bytes -= lane.ready_bytes;
+            // Converts the lease's start from the monotonic clock to a timestamp.
             let delivered_ms = now.time.as_millis().saturating_sub(now.uptime.since(started).as_millis());
             lane.put_back_row(position, effect, Timestamp::from_millis(delivered_ms));
+            // The delay of the next delivery is attributed to busy executors.
             lane.delivery_wait_cause = Some(WaitCause::NoCredit);
         }
     }

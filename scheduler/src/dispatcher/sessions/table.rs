@@ -24,7 +24,7 @@ pub struct Session {
     pub accepts_offers: bool,
     /// The number of jobs that the executor can run at once, or 0 if that is unknown.
     pub handler_count: u32,
-    /// 0 if the executor gives none.
+    /// The number by which the executor identifies its process or this poll, or 0 if it gives none.
     pub process_or_poll_id: u64,
     /// Number of further deliveries that the executor allows.
     pub credit: u32,
@@ -160,7 +160,7 @@ impl Sessions {
         }
     }
 
-    /// Queues the verdict on an outcome, unless its session is closed.
+    /// Queues the verdict on the outcome with this sequence number, unless its session is closed.
     pub fn queue_verdict(
         &mut self,
         to: OutcomeSender,

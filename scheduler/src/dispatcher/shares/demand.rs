@@ -1,8 +1,8 @@
-//! Measures how much of a topic's limits this partition could use, and reports that to the coordinator of
-//! [shares](crate::shares).
+//! Measures how much of a topic's limits this partition could use, and reports that to the *coordinator* of
+//! [shares](crate::shares), the leader of partition 0.
 //!
-//! A concurrency limit is counted in *slots*, one for each delivery. A rate limit is divided into [units](rate_units),
-//! each of which has one *token* in the partition's token bucket.
+//! A concurrency limit is counted in *slots*, one for each delivery. A rate limit is divided into
+//! [units](total_rate_units), each of which has one *token* in the partition's token bucket.
 
 use super::unknown_leases::{SCAN_BYTES, SCAN_ROWS};
 use crate::command::ShareOfLimit;
@@ -50,7 +50,7 @@ impl DemandReporter {
     }
 }
 
-/// Reduces each demand to whether it is below, at or above the grant.
+/// Reduces each demand to whether it is below (0), at (1) or above (2) the amount that the partition may use.
 fn coarse_state(state: ShareState) -> ShareState {
     let reduce = |usage: Usage| {
         let wanted = u32::from(usage.wanted >= usage.partition_share.granted)
@@ -61,9 +61,11 @@ fn coarse_state(state: ShareState) -> ShareState {
 }
 
 impl LaneState {
-    /// Returns the number of due rows that wait for their release or delivery. It may stop at `WAITING_MAX`.
+    /// Returns the number of due rows that wait for delivery, or for the released mark to pass them. It may stop at
+    /// `WAITING_MAX`.
     fn count_waiting(&mut self, watermark: Timestamp, source: &dyn RowSource) -> Result<u32, StoreError> {
-        // Ready rows are in memory already. A hot shard has only its first rows there, and counts as one more.
+        // Ready rows are in memory already. A hot shard, one with very many waiting rows, has only its first rows
+        // there, and counts as one more.
         let ready = (self.ready_count + self.hot_shards.len()).min(WAITING_MAX as usize) as u32;
         if ready == WAITING_MAX {
             return Ok(ready);

@@ -5,8 +5,9 @@
 //! applies as soon as it is proposed, and an increase only when it is committed.
 //!
 //! A *slot* is the right to have one delivery in flight, and a *unit* is a fraction of the rate. The coordinator
-//! *grants* both. When a grant is lowered, the excess stays *reserved* for the partition until its work has ended or it
-//! has saved up the tokens. Until a share is stored, the limit is divided equally: that is the *even share*.
+//! *grants* both. After a grant is lowered, the partition keeps the excess *reserved*: slots until their deliveries
+//! have ended, and units until it has saved one token to hand over with each. `reserved` includes `granted`. Until a
+//! share is stored, the limit is divided equally: that is the *even share*.
 //!
 //! A topic has two token buckets: one paces firing, and one paces deliveries. Each partition sends the coordinator
 //! *reports* of its demand.
@@ -34,7 +35,7 @@ use unknown_leases::UnknownLeases;
 
 /// How long a topic counts as having an executor after its last session or waiting poll.
 pub(super) const EXECUTOR_PRESENT_FOR: Delay = Delay::from_secs(10);
-/// How long after a poll the share still allows for polling workers.
+/// How long after a poll the share keeps `has_unlisted_executors` set. Polling workers are never listed by name.
 const EXPECT_POLLERS_FOR: Delay = Delay::from_secs(600);
 /// The most executors that a share lists.
 const EXECUTORS_MAX: usize = 32;
@@ -123,7 +124,7 @@ impl TopicState {
         self.rate_share().is_some_and(|part| part.granted == 0 || part.reserved > part.granted)
     }
 
-    /// Returns how many tokens both buckets hold, under a share of the rate.
+    /// Returns the tokens in the emptier of the two buckets, or 0 if the partition has no units of rate.
     pub(super) fn available_rate_tokens(&mut self, now: Uptime) -> u32 {
         let Some(limit_share) = self.limit_share.as_ref().filter(|limit_share| limit_share.rate_units > 0) else {
             return 0;

@@ -15,7 +15,7 @@ use crate::record::LeaseDurationHistory;
 use crate::store::StoreError;
 use crate::time::{Delay, Timestamp, Uptime};
 
-/// The limits of one read.
+/// The limits of one read of a lane's rows.
 pub(super) const SCAN_ROWS: usize = 256;
 pub(super) const SCAN_BYTES: usize = 1 << 20;
 

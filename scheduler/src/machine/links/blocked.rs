@@ -52,8 +52,8 @@ impl Linker<'_, '_, '_> {
     }
 }
 
-/// Returns the trigger with this id, if it is blocked. The first generation distinguishes it from a later trigger that
-/// reuses the id.
+/// Returns the trigger with this id, if it is blocked. `first_generation` is the generation at its creation, which
+/// distinguishes it from a later trigger that reuses the id.
 pub(super) fn load_blocked(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,

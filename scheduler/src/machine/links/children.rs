@@ -7,10 +7,10 @@
 //! The counts have a small row of their own until they are final, so that a child does not rewrite the parent's
 //! payload.
 //!
-//! A child or a parent never completes in a run (one row for many successes), because it needs a history row, the
-//! record of an ended trigger, of its own. A child's history row names its parent and stores any output. A parent's has
-//! its first generation, which distinguishes it from a later trigger with the same id. Listing the ended children scans
-//! the history rows since the parent was created.
+//! A child or a parent never completes in a run, because it needs its own **history row**, the record of an ended
+//! trigger. A child's history row names its parent and stores any output. A parent's has its **first generation**, the
+//! one with which it was created, which distinguishes it from a later trigger with the same id. Listing the ended
+//! children scans the history rows since the parent was created.
 
 use crate::command::{CloseChildren, Links};
 use crate::injected_bugs::{self, Bug};

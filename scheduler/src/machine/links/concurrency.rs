@@ -2,7 +2,7 @@
 //!
 //! A key has `limit` **slots**. A **holder** is a trigger that has one, and lies in its usual lane. The other triggers
 //! are blocked, and wait in the key's **queue**. Both are ordered by **queue position**: the due time, then the
-//! trigger's first generation.
+//! trigger's **first generation**, the one with which it was created.
 //!
 //! Firing writes nothing, so a trigger must get its slot before it is due. An earlier trigger that arrives later takes
 //! the slot from a holder that has not fired:
@@ -133,7 +133,8 @@ impl Linker<'_, '_, '_> {
         Ok(())
     }
 
-    /// Takes a trigger in this stage out of its key, if it holds a slot or is queued.
+    /// Removes a trigger from its key: from the queue if its `stage` is blocked, and otherwise from the holders. A
+    /// trigger that still waits for dependencies or children is in neither.
     pub(super) fn leave_concurrency_key(
         &mut self,
         namespace: &str,

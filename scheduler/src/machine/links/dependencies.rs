@@ -90,7 +90,7 @@ pub(super) fn add_dependency(
         return Err(link_refusal(&dependency_id, LinkProblem::UnknownDependency));
     };
     let (outcome, output) = match lookup.state {
-        // `Completed` is a success in a run, which stores no output. Other ended triggers have a history row.
+        // A run stores no output. Other ended triggers have a row with their details, including the output.
         TriggerState::CompletedInRun(_) => (TriggerStatus::Completed, Bytes::new()),
         TriggerState::EndedIndividually => (
             partition.current_receipt(&lookup)?.outcome,
@@ -148,7 +148,8 @@ fn add_dependent(
     Ok(())
 }
 
-/// Returns a dependent that still waits for the trigger `dependency_id`, with the index of that dependency.
+/// Returns a dependent that still waits for the trigger `dependency_id`, with the index of that dependency. Its
+/// `first_generation` never changes, and tells it from a later trigger with the same id.
 pub(super) fn waiting_dependent(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,

@@ -4,9 +4,9 @@
 //! queue these **moves**, and the entry runs them in order after its last command. A move may queue further ones. What
 //! exceeds the entry's budget is stored, and the next entries run it first.
 //!
-//! A Schedule with links or with `IfExists::Restart` must see the effects of the entry's earlier commands on their
-//! dependents. So before it runs, the queued **results**, which record how dependencies have ended, are passed to those
-//! dependents **early**. That work has a separate budget of the same size.
+//! A Schedule with links, or one that may reuse the id of an ended trigger (`IfExists::Restart`), must see the effects
+//! of the entry's earlier commands on their dependents. So before it runs, the queued **results**, which record how
+//! dependencies have ended, are passed to those dependents **early**. That work has a separate budget of the same size.
 
 use std::collections::VecDeque;
 

@@ -17,8 +17,8 @@
 //! created. Under a **strict** key, a trigger keeps its slot even as a dead letter.
 //!
 //! This file has the functions that commands call. They update counts and slots at once. Other triggers are unblocked
-//! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows, and `rebind` renews the links
-//! of a replaced trigger.
+//! or cancelled later, in `follow_up`, which bounds that work. `blocked` moves the rows. `rebind` points the links of a
+//! replaced trigger at the triggers that now have the ids of its parent and dependencies.
 
 mod blocked;
 mod children;
@@ -99,6 +99,7 @@ impl Linker<'_, '_, '_> {
             let dependency = add_dependency(self.partition, namespace, id, &links, parent.as_ref(), dependency)?;
             links.dependencies.push(dependency);
         }
+        // A delivery carries the payload and the outputs of the dependencies, which share one size limit.
         dependencies::omit_oversized_outputs(payload, &mut links.dependencies);
         self.start_counting_children(namespace, id, &links);
         Ok(links)
@@ -197,6 +198,7 @@ impl Linker<'_, '_, '_> {
             self.leave_concurrency_key(namespace, links, new_stage)?;
         }
         self.recount_child(namespace, links, ChildState::Pending, ChildState::DeadLetter)?;
+        // A dead letter has no output.
         let result = Dependency::ended(id.to_owned(), TriggerStatus::DeadLettered, Bytes::new());
         self.follow_ups.push_dependency_ending(
             namespace,
@@ -241,8 +243,8 @@ impl Linker<'_, '_, '_> {
         self.detach(&namespace_of(self.partition, record.lane)?, *links, record.stage, result)
     }
 
-    /// Like [`record_end`](Self::record_end), for a success in a run. Such a trigger is in a first-attempt lane, which
-    /// is the stage `Live`.
+    /// Like [`record_end`](Self::record_end), for a success in a run. Such a trigger is in a first-attempt lane, and
+    /// has no output.
     pub(super) fn record_end_in_run(&mut self, lane: LaneId, id: &str, links: TriggerLinks) -> Result<(), StoreError> {
         add_to_linked_count(self.partition, lane.topic(), -1);
         let result = Dependency::ended(id.to_owned(), TriggerStatus::Completed, Bytes::new());
@@ -296,8 +298,8 @@ pub(super) fn shift_queue_due(
     new_due_ms: u64,
 ) {
     if has_strict_concurrency_key(links) && partition.feature_level >= LEVEL_0_5 {
-        // A dead letter that was requeued or restarted keeps its queue position, which may then be before its due time.
-        // A strict key keeps that distance, although the triggers behind this one then wait for it.
+        // A dead letter that was requeued or scheduled again keeps its queue position, which may then be before its due
+        // time. A strict key keeps that distance, although the triggers behind this one then wait for it.
         links.queue_due_ms = links.queue_due_ms.saturating_add(new_due_ms).saturating_sub(old_due_ms);
     } else {
         links.queue_due_ms = links.queue_due_ms.saturating_sub(old_due_ms.saturating_sub(new_due_ms));

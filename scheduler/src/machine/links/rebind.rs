@@ -1,5 +1,5 @@
-//! Renews the links of a replaced trigger. Links name triggers by id, and the id of its parent or of a dependency may
-//! belong to a new trigger by now.
+//! *Relinks* a replaced trigger: looks up its parent and dependencies again. Links name triggers by id, and such an id
+//! may belong to a new trigger by now.
 //!
 //! A new trigger cannot make a cycle, because nothing waits for it yet. A replaced one keeps its dependents and
 //! children, so each link that changes is checked for a cycle.
@@ -34,6 +34,7 @@ impl Linker<'_, '_, '_> {
             self.count_in_parent_if_any(namespace, links)?;
         }
         let old_registration = links.as_dependent(id);
+        // A pending follow-up does not pass its result to a trigger that was relinked since, which this number shows.
         links.relinked_generation = self.partition.command_generation().number();
         for mut dependency in std::mem::take(&mut links.dependencies) {
             let dependency_links = links_if_unfinished(self.partition, namespace, &dependency.id)?;

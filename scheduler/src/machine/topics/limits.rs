@@ -48,7 +48,7 @@ pub fn check_limits_for_new_topic(topics: &Topics, namespace: &str, name: &str) 
 /// Rejects a new topic that would exceed a limit of feature level 4.
 pub(crate) fn check(topics: &Topics, namespace: &str, name: &str, limits: TopicCreationLimits) -> Result<(), Refusal> {
     let is_relaxed = limits == TopicCreationLimits::Relaxed;
-    // Live topics are those that are not deleted. Built-in topics are those that the server needs itself.
+    // Built-in topics are those that the server needs itself.
     let namespace_topics = topics.live_count_in_namespace(namespace) as u32;
     let is_built_in = is_built_in_topic(name);
     let namespaces_max = if is_relaxed || is_built_in { 2 * NAMESPACES_MAX } else { NAMESPACES_MAX };

@@ -1,8 +1,9 @@
-//! Assigns topic numbers. They are limited and shared by all namespaces, so the numbers of empty topics are reused.
+//! Assigns topic numbers ([`TopicId`]). They are limited and shared by all namespaces, so the numbers of empty topics
+//! are reused.
 //!
 //! A topic is created on first use. In partitions and namespaces with many topics, the sweep marks the empty ones as
-//! idle, and from feature level 4 on it also deletes them. An idle topic keeps its row until a new topic needs its
-//! number.
+//! *idle* (the flag `empty_at_last_sweep`), and from feature level 4 on also as deleted. Such a topic keeps its row
+//! until a new topic needs its number.
 
 use crate::keys;
 use crate::lane::{Class, Generation, LaneId, Position, TopicId};
@@ -41,9 +42,9 @@ pub(crate) fn find_or_create_topic(
     } else {
         find_legacy_number(partition, namespace, limits)?
     };
-    // `len` includes deleted topics, so it is also the next unused number.
     let next_unused = partition.topics.len() as u32;
     let has_level_2_rules = partition.feature_level >= LEVEL_0_2;
+    // The pause may be that of the topic's own namespace, or that of all namespaces.
     let namespace_paused =
         has_level_2_rules && read::namespace_whose_pause_applies(partition.buffered_store, namespace, name)?.is_some();
     let mut settings = crate::record::default_topic_settings();
@@ -90,7 +91,8 @@ fn find_free_number(partition: &PartitionWriter<'_, '_>) -> Result<TopicId, Refu
     reusable.or((next_unused < max).then_some(TopicId(next_unused))).ok_or(Refusal::TooManyTopics { max })
 }
 
-/// Chooses a number by the rules below feature level 4: an unused one, or at a limit that of an empty topic.
+/// Chooses a number by the rules below feature level 4: an unused one, or at a limit that of an empty topic. Under
+/// these rules, a partition has at most `LEGACY_OR_RELAXED_TOPICS_MAX` topics.
 fn find_legacy_number(
     partition: &PartitionWriter<'_, '_>,
     namespace: &str,
@@ -163,8 +165,9 @@ fn find_empty_topic(
     Ok(None)
 }
 
-/// Creates a topic with the number of an empty one. Its lanes continue after the old positions. So old id rows that
-/// still refer to these lanes lie before the marks, and are invisible.
+/// Creates a topic with the number of an empty one. The index from trigger ids to positions may still have rows of the
+/// old topic. The lanes therefore continue after the old positions, so that those rows point before the lanes' marks,
+/// and are invisible.
 fn reuse_number(partition: &mut PartitionWriter<'_, '_>, mut topic: Topic) {
     let id = topic.id;
     if let Some(old) = partition.topics.topic(id) {

@@ -13,8 +13,8 @@ use super::outcome::first_attempt_lane;
 use super::target::Precheck;
 
 impl ApplyContext<'_, '_> {
-    /// Ends a fired trigger as aborted, and one that has not fired as cancelled. A report that comes later in the log
-    /// gets the reply `AlreadyDecided`.
+    /// Ends a fired trigger as aborted, and one that has not fired as cancelled. An executor's outcome that comes later
+    /// in the log gets the reply `AlreadyDecided`.
     pub(crate) fn abort(&mut self, command: Abort) -> Result<Reply, CommandError> {
         let Abort { namespace, id, expected_generation, request_id, undelivered_generation } = command;
         let lookup =
@@ -68,7 +68,8 @@ impl ApplyContext<'_, '_> {
         if outcome == TriggerStatus::Aborted {
             self.partition.push_effect(Effect::Aborted { lane, position });
         }
-        // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
+        // The trigger ends outside a run, so a row with its details replaces its row. An abort has no error or output
+        // to store there.
         self.end_individually(lookup.hash, &id, record, first_lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::OutcomeDecided(receipt))

@@ -40,9 +40,10 @@ impl ApplyContext<'_, '_> {
             Precheck::ReplyEarly(original_receipt) => return Ok(Reply::Moved(original_receipt)),
         };
         let DeadLetter { lookup, id, mut trigger, first_attempt_lane: lane, .. } = letter;
+        // The new due time is not the local date and time that the caller may once have requested.
         trigger.local_time = None;
-        // The work is the same, so receivers must see the same idempotency key as before. The field is 0 until the
-        // first requeue.
+        // The work is the same, so its deliveries must have the same idempotency key as before. The field keeps the
+        // generation for that key, and is 0 until the first requeue.
         if self.partition.feature_level >= LEVEL_0_3 && trigger.idempotency_generation == 0 {
             trigger.idempotency_generation = lookup.record.position.generation.number();
         }
@@ -90,7 +91,8 @@ impl ApplyContext<'_, '_> {
             Receipt { log_index: self.partition.log_index, decided_at: self.partition.now, ..failure_receipt };
         // Stores the request id in the id row, so that a duplicate request gets the same receipt.
         self.deduplication_window.remember(&mut record.extras, &request_id, RequestKind::Drop, &receipt);
-        // The trigger ends outside a run, so a history row replaces its row. The history starts empty.
+        // "Individually" means outside a run. The trigger's row is removed, and its receipt is kept without further
+        // details.
         self.end_individually(lookup.hash, &id, record, lane, &receipt, EndedTriggerDetails::default())?;
         self.partition.notify_watchers(&namespace, &id);
         Ok(Reply::Ended(receipt))

@@ -21,6 +21,7 @@ impl ApplyContext<'_, '_> {
         mut history: EndedTriggerDetails,
     ) -> Result<(), StoreError> {
         self.linker().record_end(id, &record, receipt.outcome, &mut history)?;
+        // Moves the trigger from its campaign's current counter to the counter of its outcome.
         self.campaign_changes.recount_stored_trigger(
             self.partition,
             &record,

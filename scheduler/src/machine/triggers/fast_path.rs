@@ -24,7 +24,8 @@ use super::schedule::{new_id_record, resolve_due};
 /// fields 1 to 3 of a row.
 const FIELD_KEY_SHIFT: u8 = 3 << 3;
 
-/// A valid Schedule without a local time, late policy, condition or link, encoded exactly as prost encodes it.
+/// A valid Schedule, encoded exactly as prost encodes it. It has no local time, no lateness limit, no links, and no
+/// condition on an existing trigger with its id.
 pub(crate) struct SimpleSchedule<'a> {
     pub hash: IdHash,
     namespace: &'a str,
@@ -139,7 +140,7 @@ impl ApplyContext<'_, '_> {
             ..Trigger::default()
         };
         if other_fields.in_campaign {
-            // The trigger is new, so it leaves no count (`None`).
+            // The trigger is new, so there is no previous count to decrease (`None`).
             self.campaign_changes.recount_in_campaign(
                 self.partition.cache,
                 lane.topic(),
@@ -149,6 +150,7 @@ impl ApplyContext<'_, '_> {
             );
         }
         self.partition.insert_encoded_trigger_row(lane, position, schedule.encode_row(&other_fields));
+        // The record maps the id to the trigger's row. `None`: the trigger has no local time.
         let record = new_id_record(self.partition.now, lane, position, schedule.fingerprint, None);
         self.partition.put_id_record(schedule.hash, &record);
         self.partition.notify_watchers(schedule.namespace, schedule.id);

@@ -1,5 +1,6 @@
 //! The commands about single triggers. Most modules are named for their command. The others are:
 //!
+//! - `abort`: cancels a trigger even if it has fired.
 //! - `conditions`: a Schedule that keeps, replaces or restarts the trigger that has its id.
 //! - `end`: ends a trigger individually, instead of in a run.
 //! - `fast_path`: applies common Schedule commands directly from their encoded bytes.

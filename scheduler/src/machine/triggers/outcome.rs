@@ -31,7 +31,7 @@ struct AttemptFailure {
     token: Option<FencingToken>,
     /// Number of failed attempts, including this one.
     failed_attempts: u32,
-    /// Whether neither this delivery nor an earlier one had an effect.
+    /// Whether it is known that neither this delivery nor an earlier one had a side effect.
     no_effect: bool,
 }
 
@@ -202,7 +202,8 @@ impl ApplyContext<'_, '_> {
         self.move_to_dead_lane(&delivery.namespace, lookup, fired_trigger, failure).map(Reply::OutcomeDecided)
     }
 
-    /// Dead-letters a fired trigger that was not delivered within its late policy.
+    /// Dead-letters a fired trigger that is later than its `skip_when_later_ms` allows. The time for which its links
+    /// blocked it counts as lateness.
     pub(crate) fn skip_late(&mut self, command: SkipLate) -> Result<Reply, CommandError> {
         let lookup = self.partition.require_trigger(&command.namespace, &command.id)?;
         require_generation(&lookup.record, command.generation)?;
@@ -319,6 +320,8 @@ impl ApplyContext<'_, '_> {
         record.position = Position { due, generation: record.position.generation };
         let receipt = trigger_state::failed_attempt_receipt(record.position, &progress, outcome);
         trigger.attempt_history = Some(progress);
+        // A retry lane that feature level 4 added has no released mark yet if its topic was paused or rate-limited
+        // earlier.
         hold_back_lane_if_needed(self.partition, record.lane)?;
         self.partition.insert_trigger_row(record.lane, record.position, &id, &trigger);
         self.partition.put_id_record(lookup.hash, &record);

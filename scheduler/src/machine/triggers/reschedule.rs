@@ -78,7 +78,8 @@ impl ApplyContext<'_, '_> {
         kind: RequestKind,
     ) -> Result<Receipt, CommandError> {
         let position = Position { due: due.time, generation: self.partition.command_generation() };
-        // These times are stored plus one, so that 0 can mean none.
+        // These times are stored plus one, so that 0 can mean none. The requested due time is kept only if it was in
+        // the past.
         trigger.requested_due_plus_one = due.requested_due_plus_one;
         trigger.changed_at_plus_one = self.partition.now.as_millis() + 1;
         trigger.attempt_history = None;

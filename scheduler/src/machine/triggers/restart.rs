@@ -31,7 +31,8 @@ impl ApplyContext<'_, '_> {
                 self.campaign_changes.recount_stored_trigger(self.partition, &record, Some(CampaignCount::Dropped))?;
                 self.partition.remove_trigger_row(lane, position);
             }
-            // Lists find the ended trigger by its history row. An expiry row schedules the deletion of that row.
+            // A trigger that ended outside a run has a history row in `individually_ended_index`, by which lists find
+            // it. An expiry row schedules the deletion of that row.
             TriggerState::EndedIndividually => {
                 self.partition.buffered_store.delete(&keys::individually_ended_index(lane, position));
                 self.partition.buffered_store.delete(&keys::expiry(record.visible_until, hash));
@@ -41,6 +42,7 @@ impl ApplyContext<'_, '_> {
             TriggerState::CompletedInRun(_) => {
                 let (_, run) = trigger_state::find_run(self.partition.buffered_store, lane, position)?
                     .ok_or_else(|| corrupt_row_error("run"))?;
+                // Expiry rows are keyed by time and id, so each restart of an id needs a time of its own.
                 let until = self.partition.unused_expiry_time(run.visible_until, hash)?;
                 self.partition.put_history(
                     hash,

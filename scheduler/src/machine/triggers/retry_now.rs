@@ -1,4 +1,5 @@
-//! RetryNow: ends the backoff or the snooze of a trigger.
+//! RetryNow: ends a trigger's wait for its next attempt, which is either the backoff after a failure, or a snooze (a
+//! postponement by its executor).
 
 use crate::command::RetryNow;
 use crate::lane::{Generation, LaneId, Position};

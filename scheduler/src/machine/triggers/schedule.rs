@@ -25,7 +25,7 @@ use crate::upgrade::{LEVEL_0_2, LEVEL_0_4, LEVEL_0_5};
 pub(crate) struct ResolvedDue {
     /// Never before the entry's time.
     pub time: Timestamp,
-    /// The requested time plus one if it was in the past, otherwise 0.
+    /// If the requested time was in the past, that time in milliseconds plus one, so that 0 can mean that it was not.
     pub requested_due_plus_one: u64,
 }
 
@@ -67,6 +67,7 @@ impl ApplyContext<'_, '_> {
         let (class, when) = check::schedule(&command, self.partition.feature_level)?;
         if let Some(lookup) = lookup {
             if lookup.record.fingerprint != command.fingerprint {
+                // The request may be a duplicate of the one that last replaced the trigger's content.
                 return match &lookup.record.extras.latest_replacement {
                     Some(replacement) if replacement.fingerprint == command.fingerprint => {
                         Ok(OriginalReply::from_past_request(replacement)?.into_schedule_reply(command.local_time))
@@ -124,6 +125,7 @@ pub(crate) fn build_trigger(
         local_time: command.local_time.clone(),
         requested_due_plus_one: due.requested_due_plus_one,
         created_ms: created.as_millis(),
+        // 0: the trigger has not changed since it was first scheduled.
         changed_at_plus_one: 0,
         attempt_history: None,
         // 0: the idempotency key contains the current generation.

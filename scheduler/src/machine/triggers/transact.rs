@@ -32,8 +32,8 @@ impl ApplyContext<'_, '_> {
         }
         let mut replies = Vec::with_capacity(operations.len());
         for (index, HashedOperation { change, hash }) in operations.into_iter().enumerate() {
-            // Each operation needs a generation, and an entry has only a limited number. The first operation uses the
-            // command's own.
+            // Each operation needs a generation, and a log entry has only a limited number of them. The first operation
+            // uses the command's own.
             if index > 0 && !self.partition.try_advance_generation() {
                 return Err(invalid("entry", "a place for each operation"));
             }
@@ -112,8 +112,8 @@ fn hash_operations(changes: Vec<TransactChange>) -> Result<Vec<HashedOperation>,
     Ok(operations)
 }
 
-/// Hashes the ids, the kinds and the content of schedules, to distinguish a duplicate from a different request with the
-/// same request id. The result is stored, so this function must not change.
+/// Hashes the trigger id and the kind of each operation, and the content of each Schedule, to distinguish a duplicate
+/// from a different request with the same request id. The result is stored, so this function must not change.
 fn fingerprint(operations: &[HashedOperation]) -> u64 {
     let mut hasher = Sha256::new();
     for HashedOperation { change, hash } in operations {

@@ -1,8 +1,7 @@
 //! In-memory summaries that save apply from reading the store: which lanes have no runs or releases, which topics have
 //! no links or campaigns, which ids are unused, from where a lane has lost no row, and the latest fire records.
 //!
-//! A **release** records which triggers of a paused or rate-limited lane one entry fired. A **fire record** has the
-//! time and log index of an entry that advanced the watermark.
+//! A **release** is a row that records which triggers of a paused or rate-limited lane one entry fired.
 //!
 //! Finding that a key range is empty is the most expensive read in an LSM store, because every file must be checked.
 //! Without this cache, a report about one trigger needs three such reads.
@@ -153,7 +152,7 @@ fn topics_with_count(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<TopicId
     topics.into_iter().collect()
 }
 
-/// Returns the lanes that have rows with this tag. It costs one seek per lane.
+/// Returns the lanes that have rows in the table whose keys begin with `table_tag`. It costs one seek per lane.
 fn lanes_with_rows(store: &dyn Read, table_tag: u8) -> Result<BTreeSet<LaneId>, StoreError> {
     let mut lanes = BTreeSet::new();
     let mut from = vec![table_tag];
