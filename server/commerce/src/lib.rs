@@ -7,7 +7,7 @@
 //!   Every state change is decided in apply.
 //! - Codes and links are stored encrypted, are found by keyed hashes, and are never logged.
 //! - A node may lack the replica of a partition. Only a leader's handlers read rows directly. Other handlers use a
-//!   query (`node::cluster::queries`), or ask the leader if this node has no complete replica.
+//!   query (`node::cluster::queries`), or ask the leader if no replica on this node has the partition's data.
 //!
 //! # Modules, in reading order
 //!
@@ -18,8 +18,8 @@
 //! - [`sale`]: sales, orders, vouchers and waiting lines.
 //! - `users`: accounts, sessions, and the rights of a signed-in user.
 //! - [`steps`]: cross-partition steps, which are requests from one partition to another.
-//! - `watch`, `subscription`, `collisions`: the streams of changes and the retries with new codes that gifts and sales
-//!   share. `times` converts stored times.
+//! - Shared by gifts and sales: `subscription` waits for changes of a record, `watch` streams them to a client, and
+//!   `collisions` retries a command whose generated code or link is taken. `times` converts stored times.
 
 /// Converts an enum value to the variant of the same name in another enum. Like a `match`, it must list all variants.
 macro_rules! same_variant {
@@ -115,17 +115,17 @@ impl Commerce {
         let mut tasks = Vec::new();
         for partition in self.node.partitions() {
             tasks.push(steps::run(self.steps.clone(), partition.clone()).boxed());
-            // Checks sessions, and carries out erasures.
             tasks.push(users::run(self.users.clone(), partition.clone()).boxed());
+            // Deletes ended gifts after their retention.
             tasks.push(gift::delete_ended(self.gifts.clone(), partition.clone()).boxed());
             // Stores links and codes in advance for the minutes in which many gifts are due.
             tasks.push(gift::prepare_bursts(self.node.clone(), partition.clone()).boxed());
             // Merges the second row of each prepared gift into the gift's row, after it was sent.
             tasks.push(gift::settle_sent(self.gifts.settlement_pacer.clone(), partition.clone()).boxed());
-            // Adds older gifts to the indexes.
+            // Adds the gifts that earlier releases stored to the indexes.
             tasks.push(gift::backfill_older_gifts(partition.clone()).boxed());
-            // Replaces a failed partial refund from before feature level 4, and the refund behind it, with one full
-            // refund.
+            // Replaces a failed partial refund from before feature level 4, and the refund that waits behind it, with
+            // one full refund.
             tasks.push(payment::merge_refunds(partition.clone()).boxed());
         }
         tasks

@@ -27,7 +27,7 @@ pub(crate) struct RecordSubscription {
     node: Node,
     partition: Partition,
     local_changes: RecordWatcher,
-    /// The next query for the leader, unless only a local replica is watched.
+    /// The next query for the leader. `None` if only a local replica is watched.
     leader_query: Option<NextChangeQuery>,
     /// The future of the row's next digest. It outlives a cancelled call of `changed`.
     query_in_flight: Option<BoxFuture<'static, u64>>,

@@ -1,4 +1,4 @@
-//! Streams a record: its current state, and then each change until the state is final.
+//! Streams a business record, such as a gift: its current state, and then each change until the state is final.
 
 use std::time::{Duration, Instant};
 
@@ -58,6 +58,7 @@ pub(crate) fn stream_changes<H: Handler, T: WatchedRecord, F: Future<Output = Re
                 Ok(_) => outage_began_at = None,
                 Err(error) => {
                     let is_outage_brief = outage_began_at.get_or_insert_with(Instant::now).elapsed() < OUTAGE_MAX;
+                    // `Indefinitely` accepts every error that a retry can ever resolve.
                     if previous.is_none()
                         || !is_outage_brief
                         || !error.may_retry(RetryHorizon::Indefinitely)

@@ -47,6 +47,7 @@ pub fn pre_restore_secrets(
         let link = |secrets: &GiftSecrets| secrets.link.as_ref().map(|link| link.hash.clone());
         return Ok((link(&prepared) != link(&derive_secrets(vault, namespace, &gift, 0, 1))).then_some(prepared));
     }
+    // Without a fingerprint in the seed from which the link is derived, there is no second version.
     if gift.secrets.is_some() || fingerprint_in_seed(&gift, feature_level) == 0 {
         return Ok(None);
     }
@@ -64,6 +65,7 @@ pub fn pre_restore_secrets(
 /// Returns the earliest time at which a message may have been sent, given that the recorded attempt began at
 /// `begun_ms`.
 pub(super) fn earliest_possible_send_time(gift: &Gift, begun_ms: u64) -> prost_types::Timestamp {
+    // `restored_while_due_at` is the time of a restore that found the gift due and unsent, or 0 if there was none.
     proto_time(if gift.restored_while_due_at == 0 { begun_ms } else { begun_ms.min(gift.send_at) })
 }
 

@@ -46,7 +46,8 @@ async fn update_older_gifts(replica: &Replica) -> Result<(), Error> {
     Ok(())
 }
 
-/// Repeats a command that updates one batch of gifts, until it responds with `true` because none are left.
+/// Repeats a command that updates one batch of gifts, until it responds with `true` because none are left. The command
+/// covers all namespaces of the partition, although it is sent in the default one.
 async fn run_pass<B: Business<Command = (), Answer = bool>>(replica: &Replica) -> Result<(), Error> {
     while !replica.commit_business_command::<B>(DEFAULT_NAMESPACE, ()).await?.answer {
         tokio::time::sleep(COMMAND_PAUSE).await;

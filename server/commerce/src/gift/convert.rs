@@ -39,7 +39,7 @@ pub(crate) fn gift_to_proto(gift: Gift) -> v1::Gift {
     }
 }
 
-/// Returns the recipient's view of a gift, which omits all addresses, the events and the details of failures.
+/// Returns the recipient's view of a gift, which omits all contact details, the events and the details of failures.
 pub(crate) fn recipient_view(gift: Gift) -> v1::Gift {
     let name = gift.sender().name.clone();
     let recipient = gift.recipient().clone();
@@ -92,8 +92,8 @@ pub(crate) fn commit_receipt(partition: u32, reply: &Reply) -> v1::GiftReceipt {
     v1::GiftReceipt { partition, log_index: reply.log_index, decided }
 }
 
-/// Resolves the send time of a gift, given as a timestamp or a local time. A local time without a zone is in the
-/// recipient's `zone`. A date without a time means the start of that day.
+/// Resolves the send time of a gift, given as a timestamp or a local time. A local time without a zone is in
+/// `recipient_zone`. A date without a time means the start of that day.
 ///
 /// Returns the timestamp in milliseconds, and the local time if one was given. `(0, None)` is a placeholder after a
 /// violation.

@@ -10,8 +10,8 @@ use scheduler::upgrade::LEVEL_0_4;
 
 use super::link;
 
-/// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1 and increases after each
-/// collision.
+/// Returns the first link and code of a gift at a feature level. `attempt_number` starts at 1, and increases each time
+/// that the derived link or code is already in use.
 pub(super) fn first_link_and_code(
     vault: &Vault,
     namespace: &str,
@@ -28,7 +28,8 @@ pub(super) fn first_link_and_code(
 /// on, the seed always has 0. The exception is a gift that was restored from a backup below that level, whose link may
 /// already have been sent.
 pub(super) fn fingerprint_in_seed(gift: &Gift, feature_level: u32) -> u64 {
-    // Only a restore at level 4 or later sets `restore_marks`.
+    // Any restore that finds the gift due and unsent sets `restored_while_due_at`. Only one at level 4 or later also
+    // sets `restore_marks`.
     let was_restored_below_level_4 = gift.restored_while_due_at != 0 && gift.restore_marks.is_none();
     if feature_level < LEVEL_0_4 || was_restored_below_level_4 { gift.reservation_fingerprint } else { 0 }
 }
@@ -70,7 +71,7 @@ fn derived_byte_source<const N: usize>(vault: &Vault, purpose: &str, seed: &str)
     }
 }
 
-/// Returns the idempotency key of a message, without its retry round.
+/// Returns the idempotency key of a message without its last part, the number of the retry round.
 pub(super) fn idempotency_key_prefix(namespace: &str, gift: &Gift, channel: &str) -> String {
     format!("{namespace}/{}/{}/send/{channel}/", gift.id, send_identity(gift))
 }

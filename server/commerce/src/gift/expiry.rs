@@ -9,7 +9,7 @@ use node::error::Error;
 use node::time::zones::TimeZones;
 use scheduler::time::Timestamp;
 
-/// The expiry and reminder times of a gift.
+/// The expiry and reminder times of a gift, in Unix milliseconds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExpiryTimes {
     /// The midnight that ends the gift's last valid day.
@@ -47,8 +47,7 @@ pub(crate) fn expiry_times(
     Ok(ExpiryTimes { expires_at, remind_at })
 }
 
-/// Returns the timestamp of a local hour. If a clock change skips that hour, returns the time after the change, as for
-/// other local times.
+/// Returns the Unix milliseconds of a local hour. If a clock change skips that hour, returns the time after the change.
 fn at_hour(zone: &TimeZone, date: Date, hour: u32) -> Option<u64> {
     let time = date.at(i8::try_from(hour).ok()?, 0, 0, 0);
     let moment = zone.to_ambiguous_zoned(time).compatible().ok()?;

@@ -48,6 +48,7 @@ impl AnyNodeHandler<v1::FindGiftsRequest> for GiftHandler {
                 (gifts, self.encrypt_page_token(&namespace, &next)?)
             }
             [false, false, true, false] => {
+                // A code, like a link, contains the hash slot of its gift, so only one partition is asked.
                 let code = rpc::codes::parse_code_field(&code)?;
                 let hash = link::code_hash(node.commerce_vault()?, &namespace, &code.text);
                 return self
@@ -98,7 +99,7 @@ impl GiftHandler {
     }
 }
 
-/// The gifts whose sender or recipient has a phone number.
+/// The gifts whose sender or recipient has this phone number.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
 pub(super) struct GiftsByPhone {
@@ -125,7 +126,7 @@ impl PagedList for GiftsByPhone {
     }
 }
 
-/// The gifts whose sender or recipient has an e-mail address.
+/// The gifts whose sender or recipient has this e-mail address.
 #[derive(Clone, prost::Message)]
 #[prost(skip_debug)]
 pub(super) struct GiftsByEmail {

@@ -28,6 +28,7 @@ pub(crate) async fn watch(
     caller.fill_or_check_user_id(&mut message.sender_id)?;
     let changes =
         api.handler.watch_gift(message).map_err(|error| Problem::from(error).with_renamed_fields(path_field_name))?;
+    // Wait for the gift's current state before responding, so that an early error becomes an HTTP error.
     let (mut first, rest) = permit.await_first_item(changes).await?;
     let already_seen = first.take_if(|gift| seen_version == Some(gift.version));
     // A browser reconnects whenever the stream closes. Status 204 stops that, once it has seen the final state.

@@ -15,7 +15,7 @@ use node::validate::DEFAULT_NAMESPACE;
 
 /// The number of unpredictable bytes in a token.
 const RANDOM_BYTES: usize = 16;
-/// The length of a token: two bytes of slot and the unpredictable bytes, in base64.
+/// The length of a token: two bytes for the hash slot and the unpredictable bytes, in base64.
 const TOKEN_CHARS: usize = 24;
 /// The separator between a namespace and a token. Namespaces cannot contain it.
 const NAMESPACE_SEPARATOR: char = '_';

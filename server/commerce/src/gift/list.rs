@@ -58,7 +58,8 @@ impl AnyNodeHandler<v1::SearchGiftsRequest> for GiftHandler {
     }
 }
 
-/// The gifts that are sent in a period. An empty sender or shop matches all.
+/// The gifts whose send time is in a period. `shop` is the shop that redeemed them. An empty sender or shop matches
+/// all.
 #[derive(Clone, prost::Message)]
 pub(super) struct GiftSearch {
     #[prost(string, tag = "1")]

@@ -89,6 +89,7 @@ impl GiftHandler {
         });
         let reply = leader.replica.commit_enum_style_command(leader.namespace, command).await?;
         let receipt = Some(convert::commit_receipt(leader.replica.number(), &reply));
+        // The gift may now be valid beyond the payment provider's deadline for refunds.
         let warning =
             reply.gift.as_ref().and_then(|gift| warnings::refund_deadline_warning(zones, gift, payment.as_ref()));
         Ok(v1::EditGiftResponse {

@@ -10,6 +10,11 @@
 //! - `derivation` derives a gift's first secrets, and `people` validates senders and recipients.
 //! - `find` searches by address or secret, `summary` counts by state, and `backfill` updates gifts of earlier releases.
 //! - `warnings` warns of a payment that can no longer be refunded when its gift expires.
+//! - `after_restore` deals with the gifts that the lost cluster may have sent.
+//!
+//! Background tasks: `prepare_bursts` stores links and codes in advance for a minute in which many gifts are due, and
+//! `settle_sent` updates those gifts' main rows after they were sent. `delete_ended` deletes the gifts that are past
+//! their retention.
 
 mod after_restore;
 mod backfill;

@@ -1,4 +1,5 @@
-//! Validates and normalizes the names, addresses, time zones and languages of senders and recipients.
+//! Validates and normalizes the names, addresses, time zones and languages of senders and recipients. A [`Party`] is
+//! either of these people.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

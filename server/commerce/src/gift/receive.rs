@@ -41,7 +41,8 @@ impl LeaderHandler<v1::OpenGiftRequest> for GiftHandler {
             Ok((gift, scheduler::read::meta(rows)?.watermark()))
         });
         let (Some(mut gift), now) = stored.await? else { return Err(not_found(partition.number(), "link")) };
-        // The caller has the link, so it was sent. Accepting or transferring the gift records that.
+        // The gift is in doubt, but the caller has its link, so it was sent. Only this response shows that: the stored
+        // state changes when the gift is accepted or transferred.
         if gift.state() == State::SendUnknown
             && gift.expires_after(now)
             && partition.feature_level_for_writes() >= LEVEL_0_5
@@ -244,6 +245,7 @@ fn recipient_view_at(gift: Gift, now: Timestamp) -> v1::Gift {
 
 fn decrypt_code(vault: &Vault, namespace: &str, gift: &Gift) -> Result<String, Error> {
     let code = gift.secrets.as_ref().and_then(|secrets| secrets.code.as_ref());
+    // "code" is the purpose for which the secret was encrypted.
     link::decrypt_secret(vault, "code", namespace, &gift.id, code)
 }
 

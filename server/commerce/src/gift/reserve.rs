@@ -102,7 +102,8 @@ impl LeaderHandler<v1::ReserveRequest> for GiftHandler {
 
 impl GiftHandler {
     /// Proposes the reservation. Apply recognizes a retry by the hash of the request as it was sent. A retry that is
-    /// written differently is recognized here, by comparing it with the stored gift.
+    /// equal only after normalization has another hash. It is recognized here by comparing it with the stored gift, and
+    /// proposed again with the stored hash.
     async fn commit_reservation(&self, leader: LeaderContext<'_>, mut command: gift::Reserve) -> Result<Reply, Error> {
         let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         // A new gift counts as one trigger against the namespace's quota, and a retry as none.

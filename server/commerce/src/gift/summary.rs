@@ -34,6 +34,7 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
         v.into_result(())?;
         node::peers::read_index::wait_for_acknowledged_writes(&self.node, call).await;
         let mut summary = v1::SummarizeGiftsResponse::default();
+        // A page ends when half of the call's time is used.
         let time_reserve = call.time_left() / 2;
         while let Some(partition) = self.node.partitions().get(page.partition as usize) {
             if call.time_left() < time_reserve {
@@ -65,8 +66,8 @@ impl AnyNodeHandler<v1::SummarizeGiftsRequest> for GiftHandler {
     }
 }
 
-/// Counts the next `GIFTS_PER_READ` gifts of a partition. The `next_page_token` of the response is the `after` of the
-/// next query, or empty at the end of the partition.
+/// Counts the next `GIFTS_PER_READ` gifts of a partition whose send time is in `from_ms..to_ms`. The `next_page_token`
+/// of the response is the `after_gift_id` of the next query, or empty at the end of the partition.
 #[derive(prost::Message)]
 pub(super) struct CountGiftsQuery {
     #[prost(string, tag = "1")]

@@ -62,6 +62,7 @@ impl GiftHandler {
         // The checksum detects a request id that is reused with another number. 16 bits are enough for that, and too
         // few to reveal the number.
         let checksum = u16::from_be_bytes([hash[0], hash[1]]).into();
+        // If the random link or code is already in use, the command is tried again with new ones.
         let attempt = |_| {
             let correction = PhoneCorrection {
                 phone: phone.clone(),

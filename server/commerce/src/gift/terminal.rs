@@ -103,6 +103,7 @@ impl GiftHandler {
         metrics::record_redeem_attempt(if is_wrong_code {
             RedeemAttempt::WrongCode
         } else {
+            // The code exists, or the call failed without revealing whether it does.
             RedeemAttempt::CorrectOrUndisclosed
         });
         if let Some(attempt_number) = attempt_number.filter(|_| !is_wrong_code) {

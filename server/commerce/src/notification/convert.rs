@@ -1,6 +1,7 @@
 //! Converts a notification to the public protocol, from its stored record and from its trigger while that is retained.
 //!
-//! In the protocol, a `Way` is a channel with an address, `Told` means sent, and `Moot` means no longer needed.
+//! In the protocol, `News` is the kind of a notification, a `Way` is a channel with an address, `Told` means sent, and
+//! `Moot` means no longer needed. `Dead` means that its trigger was dead-lettered, cancelled or aborted.
 
 use domain::notification::{Notification, NotificationKind, NotificationStatus};
 use domain::triggers::{self, Purpose};

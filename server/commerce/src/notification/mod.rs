@@ -50,6 +50,7 @@ impl LeaderHandler<v1::ListNotificationsRequest> for NotificationHandler {
             let add_trigger = |notification| with_trigger(rows, leader.namespace, id, notification);
             all.map(add_trigger).collect::<Result<Vec<NotificationWithTrigger>, StoreError>>().map(Some)
         });
+        // `number` is the number of the replica's partition.
         let stored = stored.await?.ok_or_else(|| not_found(leader.replica.number(), "gift"))?;
         let notifications = stored.into_iter().map(|entry| convert::notification_to_proto(id, entry)).collect();
         Ok(v1::ListNotificationsResponse { notifications })

@@ -1,5 +1,5 @@
-//! The deadline for refunds of a payment. Before feature level 4 it was not stored, so it is derived from the payment
-//! method.
+//! The deadline for refunds of a payment. Payments from before feature level 4 do not store it, so for them it is
+//! derived from the payment method.
 
 use domain::payment::Payment;
 use jiff::tz::{Offset, TimeZone};
@@ -10,7 +10,7 @@ use super::TOSS_PROVIDER;
 /// The end of the year 9999, after which a timestamp has no JSON form. An executor may report any deadline.
 const DEADLINE_MS_MAX: u64 = 253_402_300_799_999;
 
-/// Returns the payment with its `refundable_until`, if that is known.
+/// Returns the payment with `refundable_until` filled in. That stays 0 if the deadline is unknown.
 pub(crate) fn with_refund_deadline(payment: Payment) -> Payment {
     let refundable_until = match payment.refundable_until {
         0 => deadline_from_method(&payment).unwrap_or_default(),

@@ -42,6 +42,7 @@ async fn merge_in_all_orders(replica: &Replica) -> Result<(), Error> {
             let Some(last) = orders.last() else { break };
             after_order_id = last.sale_and_order_id();
             for order in &orders {
+                // The combined id of the sale and the order is also the id of the order's payment.
                 merge_refunds_of(replica, namespace, order.sale_and_order_id()).await?;
             }
         }

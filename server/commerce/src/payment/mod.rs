@@ -49,6 +49,7 @@ impl LeaderHandler<v1::GetPaymentRequest> for PaymentHandler {
         leader: LeaderContext<'_>,
         message: v1::GetPaymentRequest,
     ) -> Result<v1::GetPaymentResponse, Error> {
+        // A payment's id is its subject, which must be valid in a trigger id.
         Violations::run_checks(|v| v.check_trigger_id("id", &message.id))?;
         let read = |rows: &dyn Read| match payment::get(rows, leader.namespace, &message.id)? {
             // A deleted payment leaves its amounts in the archive.

@@ -94,9 +94,9 @@ pub(super) struct LedgerDays {
     days: Vec<LedgerDay>,
 }
 
-/// A [`DayReport`] as a message. The amounts are the day's changes of the ledger's accounts, in won. A payment is
-/// `captured` from the payer, `held` until its gift is sent, `in_transit` during the sending or a refund, and
-/// `delivered` when the gift or the vouchers have been received.
+/// A [`DayReport`] as a message. `day` counts from 1970-01-01 in Korea's time zone. The amounts are the day's changes
+/// of the ledger's accounts, in won. A payment is `captured` from the payer, `held` until its gift is sent,
+/// `in_transit` during the sending or a refund, and `delivered` when the gift or the vouchers have been received.
 #[derive(Message)]
 struct LedgerDay {
     #[prost(uint32, tag = "1")]

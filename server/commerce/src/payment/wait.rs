@@ -12,8 +12,8 @@ use node::replica::record_watchers::RecordWatcher;
 const RESPONSE_MARGIN: Duration = Duration::from_millis(300);
 
 /// Waits until the payment of a gift or an order is no longer in progress, and returns the gift or order with its
-/// payment. The payment's state may be UNKNOWN. Near the call's deadline it returns their current state: the payment
-/// continues, and a retry gets its result.
+/// payment. The payment's state may be UNKNOWN, in which the customer may or may not have been charged. Near the call's
+/// deadline it returns their current state: the payment continues, and a retry gets its result.
 pub(crate) async fn await_payment<T>(
     partition: &Partition,
     call: CallContext,

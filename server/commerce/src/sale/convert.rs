@@ -37,16 +37,19 @@ pub(super) fn order_to_proto(
         vouchers: vouchers.collect::<Result<_, _>>()?,
         state: order_state(order.state_at(now)).into(),
         price_won: order.price_won,
+        // The order's id at the payment provider.
         payment_order_id: if order.price_won == 0 { String::new() } else { order.sale_and_order_id() },
         expires_at: optional_proto_time(order.expires_at),
         events: order.events.iter().map(event_to_proto).collect(),
         attention: order.attention,
         version: order.version,
         placed: Some(proto_time(order.placed_at)),
+        // The sequence number among the orders of the item.
         number: order.number,
         units: order.units,
         cancelled_units: order.cancelled_units(),
         refund_won: order.refund_won,
+        // An item may require that an executor approves each order. `rejection` is its reason for not doing so.
         awaits_approval: order.awaits_approval && order.state_at(now) == sale::OrderState::Pending,
         rejection: order.rejection,
         seats: order.seats,
@@ -96,6 +99,7 @@ pub(super) fn voucher_to_proto(
     Ok(v1::Voucher {
         spent_won: voucher.spent_won,
         refunded_won: voucher.refunded_won,
+        // The part of a revoked gift card that was neither spent nor refunded.
         forfeited_won: if voucher.revoked_at != 0 && are_refunds_known { voucher.balance_won() } else { 0 },
         code: code.unwrap_or_default(),
         state: state.into(),

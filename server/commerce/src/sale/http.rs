@@ -24,7 +24,8 @@ use crate::watch::WatchedRecord;
 const FINAL_EVENT_ID: &str = "last";
 /// The limit for incoming WebSocket messages. Clients do not need to send any.
 const INCOMING_BYTES_MAX: usize = 1_024;
-/// The number of a node's watches that places cannot use, so that back ends can still watch while a line is full.
+/// A node limits the number of open watches. Watches of places cannot use this many of them, so that back ends can
+/// still watch while a line is full.
 const WATCHES_RESERVED_FOR_BACK_ENDS: usize = 100;
 
 /// Watches an order.
@@ -101,6 +102,7 @@ async fn start_place_watch(
     }
     let token = WaitingLineToken::from_header_or_query(headers, uri).0.or(query.token).unwrap_or_default();
     let mut user_id = query.user_id.unwrap_or_default();
+    // The last position in the line that the client saw. It keeps the reported position from moving backward.
     let seen_position = query.seen;
     caller.fill_or_check_user_id(&mut user_id)?;
     let places =

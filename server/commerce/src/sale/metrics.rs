@@ -84,6 +84,7 @@ pub fn write_gauges(page: &mut MetricsPage, led_replicas: &[Replica]) {
     page.begin_gauge(ORDERS, "Orders of a sale. Labels: namespace, sale, item, state.");
     for_each_item(&sales, |labels, _, counts| {
         for (state, count) in [
+            // The stored count of pending orders includes those whose payment has begun.
             ("pending", counts.pending.saturating_sub(counts.paying)),
             ("paying", counts.paying),
             ("completed", counts.completed_orders()),

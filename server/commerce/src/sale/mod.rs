@@ -6,6 +6,7 @@
 //! - `settings`: converts a sale between its stored and public forms.
 //! - `tally`: counts the order requests that were answered without a log entry.
 //! - `trial`: the page on which a developer can try out a sale.
+//! - `warnings`: warns a seller of the effects that a change of a sale has on its buyers.
 
 mod convert;
 pub(crate) mod http;

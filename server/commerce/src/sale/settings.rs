@@ -1,4 +1,7 @@
 //! Converts a sale, with its items and its waiting line, between its stored form and the public protocol.
+//!
+//! `sale.proto` documents each field. A user of the line is *active* after entering the sale. A *refund step* is the
+//! percentage that a cancellation refunds until some days before the show. A *gift card* is a voucher with a balance.
 
 use std::cmp::Reverse;
 
@@ -78,7 +81,9 @@ fn line_from_proto(v: &mut Violations, given: v1::Line, zones: &TimeZones) -> Li
         active_max: nonzero_or(given.active_max, default.active_max),
         active_for: active_for.unwrap_or(default.active_for),
         waiting_max: nonzero_or(given.waiting_max, default.waiting_max),
+        // The most times that a user whose active time is up goes to the end of the line.
         rejoin_max: given.rejoin_max,
+        // Whether only active users may read the dates and seats.
         restrict_reads: given.restrict_reads,
     }
 }
@@ -130,6 +135,7 @@ fn item_from_proto(v: &mut Violations, field: &str, item: v1::Item, zones: &Time
         valid_until_local: valid_local,
         price_won: item.price_won,
         pay_within,
+        // The topic for the events of the item's orders.
         topic: item.topic,
         seats,
         starts_at,
@@ -180,8 +186,8 @@ fn nonzero_or(given: u32, default: u32) -> u32 {
     if given == 0 { default } else { given }
 }
 
-/// Resolves a time that is given as a timestamp, as a local time, or as both if they agree. Returns 0 if neither is
-/// given.
+/// Resolves a time that is given as a timestamp, as a local time, or as both if they agree. Returns its milliseconds
+/// since 1970, or 0 if neither is given, and the local time.
 pub(super) fn resolve_time(
     v: &mut Violations,
     field: &str,

@@ -38,7 +38,6 @@ impl AnyNodeHandler<v1::ListShowsRequest> for SaleHandler {
                 )
                 .await
         };
-        // `memory.shows` is this node's cache of the lists.
         let mut listed = match self.memory.shows.get_or_read(&[namespace, id], read).await {
             Ok(listed) => listed,
             // This replica may not have a new sale yet.

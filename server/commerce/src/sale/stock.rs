@@ -169,7 +169,7 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
         let form = if with_seat_names { "names" } else { "plan" };
         match self.memory.stock.seat_plans.get_or_read(&[namespace, sale_id, form, item_id], read).await {
             Ok(plan) => Ok(plan),
-            // This replica may not have a new item yet.
+            // This replica may not have a new item yet, so ask the leader. `None` means that this node is the leader.
             Err(_) => match self.node.forward_unless_leader(partition, &message, call).await? {
                 Some(plan) => Ok(plan),
                 None => {
@@ -181,7 +181,7 @@ impl AnyNodeHandler<v1::ListSeatsRequest> for SaleHandler {
     }
 }
 
-/// Asks for the seat plan of an item.
+/// Asks for the seat plan of an item: its seats, and whether each is free, held or sold.
 #[derive(prost::Message)]
 pub(super) struct SeatPlanQuery {
     #[prost(string, tag = "1")]

@@ -17,7 +17,8 @@ pub(super) fn change_warnings(sale_with_items: &Answer) -> Vec<String> {
 fn item_warning(item: &Item, former: &FormerDates) -> String {
     // A start time of 0 means that there is none.
     let change = match (former.starts_at, item.starts_at) {
-        // The former dates count as a mistake, which this change corrects.
+        // The former dates were replaced within an hour, so they count as a mistake. The field is the number of the
+        // last order before that mistake, or 0 if there was no mistake.
         _ if former.last_order_before_mistake != 0 => {
             "its last dates stood for less than an hour, so only the tickets that were ordered in that time keep them"
         }

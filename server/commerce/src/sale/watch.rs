@@ -30,6 +30,7 @@ impl WatchedRecord for v1::Order {
     fn is_final(&self) -> bool {
         match self.state() {
             v1::OrderState::Failed | v1::OrderState::Refunded => true,
+            // An order with a refund still has to become REFUNDED.
             v1::OrderState::Cancelled => self.refund_won == 0,
             v1::OrderState::Unspecified | v1::OrderState::Pending | v1::OrderState::Completed => false,
         }
@@ -84,6 +85,7 @@ impl SaleHandler {
                     now,
                     replica.local_replica_feature_level(),
                     namespace,
+                    // With the vault, the order includes its voucher codes.
                     Some(self.node.commerce_vault()?),
                 );
             }
@@ -98,6 +100,7 @@ impl SaleHandler {
     ) -> Result<impl Stream<Item = Result<v1::Place, Error>> + use<>, Error> {
         let v1::WatchPlaceRequest { namespace, sale_id, token, user_id, seen } = message;
         let namespace = Violations::run_checks(|v| v.check_namespace_or_default("namespace", namespace))?;
+        // The request names the place by its line token, or by its user.
         let place_ref = self.identify_place(&namespace, &sale_id, &token, &user_id)?;
         self.memory.place_rate_limit.count_or_reject_call(LineCall::GetPosition, &sale_id, &place_ref)?;
         // A line may have a million streams. They poll anyway, so they keep no queries open at the sale's leader.

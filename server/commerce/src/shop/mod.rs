@@ -1,5 +1,7 @@
-//! The handlers of `ShopService`, which manage shops and their terminals: the devices that redeem codes. `secret`
-//! generates and hashes the terminals' credentials. Redemption at a terminal is in `gift::terminal`.
+//! The handlers of `ShopService`, which manage shops and their terminals: the devices that redeem codes. A terminal is
+//! locked for a while after too many wrong codes or secrets.
+//!
+//! `secret` generates and hashes the terminals' credentials. Redemption at a terminal is in `gift::terminal`.
 
 mod convert;
 pub(crate) mod secret;

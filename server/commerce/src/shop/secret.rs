@@ -11,7 +11,8 @@ pub(super) fn generate() -> String {
     hex::encode(rand::random::<[u8; RANDOM_BYTES]>())
 }
 
-/// Returns the keyed hash that is stored instead of the secret.
+/// Returns the keyed hash that is stored instead of the secret. The hash also covers the names, so it matches only for
+/// this terminal.
 pub(crate) fn secret_hash(vault: &Vault, namespace: &str, shop: &str, terminal: &str, secret: &str) -> Bytes {
     vault.keyed_hash(&["terminal", namespace, shop, terminal], secret)
 }

@@ -26,6 +26,7 @@ struct Fence {
 
 struct BackupHold {
     id: u64,
+    /// The partition's Raft term when the hold began.
     term: u64,
     _guard: OwnedRwLockWriteGuard<()>,
 }

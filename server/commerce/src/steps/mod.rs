@@ -1,7 +1,8 @@
 //! Runs cross-partition steps (`domain::remote`). The leader sends each step to the leader of the target partition, and
 //! commits the reply.
 //!
-//! Steps have their own executor session, so a partition that does not respond delays no other internal trigger.
+//! A step is a trigger, which a *built-in executor* inside the leader's node runs. Steps have their own executor
+//! session, so a partition that does not respond delays no other internal trigger.
 
 pub mod fences;
 
@@ -74,6 +75,7 @@ async fn send_step(handler: StepHandler, namespace: Arc<str>, trigger_id: String
         return WorkResult::retry(node::validate::truncate_error(error));
     };
     match Reply::decode(reply).and_then(|reply| step.completion_command(reply)) {
+        // The success carries the command that records the target's reply in the sending partition.
         Ok(result) => WorkResult::success(commands::encode_business_command(result)),
         Err(error) => WorkResult::Fail { error: error.to_string() },
     }

@@ -54,6 +54,7 @@ async fn erase_in_all_partitions(
             }
         }
     }
+    // Record that the pass over the user's gifts that was due at `due` has covered every partition.
     handler.commit_user_command(user_partition, namespace, user, CommandKind::FinishErasurePass(*due)).await.map(drop)
 }
 

@@ -1,4 +1,5 @@
-//! Signing up and logging in.
+//! Signing up and logging in. A *login* is the name with which a user logs in, and a *session* is what the user's token
+//! stands for afterwards.
 
 use bytes::Bytes;
 use domain::users::{self, CommandKind, LogIn, Session, SignUp, User};
@@ -19,6 +20,7 @@ impl AnyNodeHandler<v1::SignUpRequest> for UserHandler {
         message: v1::SignUpRequest,
         call: CallContext,
     ) -> Result<v1::SignUpResponse, Error> {
+        // `"login"` names the field in errors.
         let (login_hash, partition) = self.login_hash_and_partition(namespace, "login", &message.login)?;
         let password = optional_password(&message.password, message.without_password)?
             .map(passwords::validate_new_password)

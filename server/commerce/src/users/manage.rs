@@ -1,4 +1,4 @@
-//! The calls with which services and operators manage users.
+//! The calls with which a seller's backend and operators manage the accounts of users.
 
 use domain::users::{Block, CommandKind, User};
 use node::call::CallContext;
@@ -63,6 +63,7 @@ impl AnyNodeHandler<v1::BlockUserRequest> for UserHandler {
         let (user_ref, partition) = self.parse_id_or_login(namespace, &message.user)?;
         let mut v = Violations::new();
         let reason = v.check_and_normalize_name("reason", &message.reason, 0..=200);
+        // A request with `undo` unblocks the user.
         let block = v.into_result(Block { blocked: !message.undo, reason })?;
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
@@ -102,7 +103,7 @@ async fn find_user(partition: &Partition, namespace: &str, user_ref: &UserRef) -
 fn user_to_proto(partition: &Partition, user: User) -> Result<v1::User, Error> {
     let replica = partition.require_local_replica()?;
     Ok(v1::User {
-        // A restore from backup raises the cluster epoch, which ends all earlier sessions.
+        // A restore from backup raises the cluster epoch, which ends all earlier login sessions.
         sessions: user.valid_sessions(cluster_epoch(&replica)?, replica.current_time()).count() as u32,
         id: user.id,
         created: Some(proto_time(user.created_at)),

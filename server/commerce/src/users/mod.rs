@@ -40,7 +40,7 @@ pub(crate) fn register_queries(node: &Node) {
 pub(crate) struct UserMemory {
     hasher: passwords::PasswordHasher,
     login_throttle: login_throttle::LoginThrottle,
-    /// One queue of session checks per partition.
+    /// For each partition, the login tokens that wait to be checked by its leader.
     session_check_queues: Vec<sessions::SessionCheckQueue>,
 }
 
@@ -56,7 +56,8 @@ impl UserMemory {
     }
 }
 
-/// Checks sessions and carries out erasures for a partition, until dropped.
+/// Sends queued login tokens to a partition's leader for checking, and erases the personal data of the partition's
+/// erased users from their gifts. Runs until dropped.
 pub(crate) async fn run(handler: UserHandler, partition: Partition) {
     tokio::join!(sessions::send_queued_checks(&handler, partition.number()), erasure::run(&handler, &partition));
 }

@@ -1,6 +1,7 @@
 //! The three pages that transfer a gift to another person: the empty form, the review, and the confirmation.
 //!
-//! Each form carries a **nonce**, a keyed hash that is valid only for the gift's current holder.
+//! Each form carries a **nonce**, a keyed hash that is valid only for the gift's current holder. To *open* a gift is to
+//! look it up by its *token*, the secret part of the page's URL.
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request, State};
@@ -116,7 +117,8 @@ fn can_transfer(opened: &v1::OpenGiftResponse) -> bool {
         })
 }
 
-/// Renders the form with the user's input and its errors.
+/// Renders the form with the user's input, if any, and its errors. `notice` explains why a submitted form had no
+/// effect.
 fn render_form(
     visit: &PageRequest,
     opened: &v1::OpenGiftResponse,

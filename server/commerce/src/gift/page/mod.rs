@@ -149,6 +149,7 @@ impl PageRequest {
     /// Responds with the error page for a failed call. A [`Problem`] is an API error in its HTTP/JSON form.
     fn problem_response(&self, problem: &Problem) -> Response {
         let has_reason = |reason: Reason| problem.reason() == reason.api_name();
+        // `NotConfigured` means that this node lacks an option that gifts need.
         if has_reason(Reason::NotFound) || has_reason(Reason::InvalidField) || has_reason(Reason::NotConfigured) {
             return self.failure_page(ErrorPageKind::NotFound);
         }
@@ -231,6 +232,7 @@ impl PageState {
         rpc::calls::answer_within_deadline(R::CALL.name, message, call, ask).await.map_err(Problem::from)
     }
 
+    /// Reads the gift behind the link. Despite its name, the call changes nothing.
     async fn open_gift(&self, visit: &PageRequest) -> Result<v1::OpenGiftResponse, Problem> {
         self.call(v1::OpenGiftRequest { namespace: visit.namespace(), token: visit.token() }).await
     }
@@ -252,6 +254,7 @@ enum PostFailure {
 impl PostFailure {
     fn from_problem(problem: &Problem) -> PostFailure {
         let has_reason = |reason: Reason| problem.reason() == reason.api_name();
+        // `StaleLink` means that the link or the nonce belongs to an earlier recipient. `what` names which one.
         if has_reason(Reason::StaleLink) {
             return if problem.metadata_value("what") == Some("nonce") {
                 PostFailure::StaleNonce

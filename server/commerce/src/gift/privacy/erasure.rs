@@ -69,6 +69,7 @@ impl AnyNodeHandler<v1::EraseGiftDataStepRequest> for GiftHandler {
         // A gift that is still in use is erased when it ends. Until then it counts as pending.
         let erased = gifts.iter().filter(|gift| gift.has_ended()).count() as u32;
         let pending = gifts.len() as u32 - erased;
+        // One command erases the person as a recipient, and a second one as a sender.
         for as_recipient in [true, false] {
             let erase = partition
                 .require_local_replica()?

@@ -32,7 +32,8 @@ pub(crate) fn parse_person_to_erase(
     }
 }
 
-/// Parses an address. It accepts more than a reservation does, because stored addresses may predate the current rules.
+/// Parses an address. It accepts more than `Reserve` does for a new gift, because stored addresses may predate the
+/// current rules.
 pub(crate) fn parse_search_email_or_phone(text: &str) -> Option<PersonIdentifier> {
     let in_brackets = text.strip_suffix('>').and_then(|rest| rest.split_once('<'));
     let address = in_brackets.map_or(text, |(_, address)| address).trim().to_ascii_lowercase();

@@ -52,6 +52,7 @@ impl GiftHandler {
         let skipped_channels = turn_request::channels_to_skip(&message, &gift);
         if let Some(channel) = turn_request::next_channel_executor_cannot_use(&message, &gift, &skipped_channels) {
             let channel = convert::channel_to_proto(channel).into();
+            // `busy`: no turn begins, because the executor has no capacity or no provider for this channel.
             return Ok(v1::BeginSendResponse { busy: true, channel, ..Default::default() });
         }
         let expiry = self.expiry_times(partition, &gift)?;
@@ -81,6 +82,7 @@ impl GiftHandler {
                 )),
                 expires_at: expiry.expires_at,
                 remind_at: expiry.remind_at.clone(),
+                // The earlier turn in which the last of these rejections happened.
                 turn: message.turn,
                 nonce: message.nonce,
                 without_provider: skipped_channels.iter().copied().map(i32::from).collect(),
@@ -134,8 +136,8 @@ pub(crate) fn turn_response(namespace: &str, gift: Gift, turn: &SendTurn, link: 
         busy: false,
         turn: turn.number,
         channel: convert::channel_to_proto(turn.channel()).into(),
-        // `resumed` means that an earlier attempt may have sent the message. `restored_while_due_at` is set by a
-        // restore from a backup.
+        // `resumed` means that an earlier attempt may have sent the message. That includes an attempt of the lost
+        // cluster, if a restore from a backup found the gift due and not sent.
         resumed: turn.resumed || gift.restored_while_due_at != 0,
         lost: after_restore::possible_sends_by_lost_cluster(namespace, &gift, turn.resumed),
         begun: Some(after_restore::earliest_possible_send_time(&gift, turn.begun_at)),

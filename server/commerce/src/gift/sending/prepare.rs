@@ -20,8 +20,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The pause after each batch, as a multiple of the time that it took. So a busy partition prepares more slowly.
 const PAUSE_FACTOR: u32 = 2;
 
-/// The position from which each busy minute of a lane is still to be read. Each node has its own, and skips the
-/// gifts that an earlier leader has prepared.
+/// For each burst, by lane and minute, the position from which its triggers are still to be read. Each node has its
+/// own, and skips the gifts that an earlier leader has prepared.
 type ReadPositions = BTreeMap<(LaneId, Timestamp), Position>;
 
 /// Prepares gifts whenever this node leads the partition. A gift that is missed is sent in the usual way.
@@ -87,7 +87,8 @@ async fn prepare_minute(
         let page = replica
             .read_local(|rows| prepared::gifts_to_prepare(rows, namespace, (lane, *from), now, BATCH_GIFTS_MAX))?;
         let (gifts, Some(last)) = page else { break };
-        // 1 is the first attempt to derive secrets that no other gift has.
+        // 1 is the attempt number of the derivation. Higher ones are used only after a collision with another gift's
+        // secrets.
         let secrets_of =
             |gift| Some(first_link_and_code(vault, namespace, gift, replica.feature_level_for_writes(), 1));
         let to_prepare = |gift| Prepare { secrets: secrets_of(gift), gift_id: gift.id.clone() };

@@ -41,8 +41,8 @@ impl SettlementPacer {
         self.last_send_attempt.lock().is_some_and(|at| at.elapsed() < BURST_GAP)
     }
 
-    /// Runs a batch, and then pauses while a burst lasts. A customer's call waits behind the batches of all partitions,
-    /// so they run one at a time.
+    /// Runs a batch, and then pauses while a burst lasts. The batches of this node's partitions run one at a time,
+    /// because a customer's call would otherwise wait behind all of them.
     async fn run_batch<T>(&self, batch: impl Future<Output = T>) -> T {
         let guard = tokio::time::timeout(BATCH_WAIT_MAX, self.running_batch.lock()).await;
         let began = Instant::now();

@@ -1,5 +1,5 @@
-//! Reads the parts of a request for a send attempt (a turn) that describe the executor: the channels on which it has no
-//! provider or no capacity.
+//! Reads the lists of channels in an executor's request for a turn: those on which it has no provider
+//! (`without_provider`) or no capacity (`busy`), and those whose provider has `rejected` the gift's message.
 
 use domain::gift::{Gift, NextChannel, State};
 use domain::notification::Channel;

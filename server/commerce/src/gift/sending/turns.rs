@@ -164,10 +164,11 @@ impl GiftHandler {
         if turns_to_begin.is_empty() {
             return results;
         }
-        // The task that finishes the bookkeeping of sent prepared gifts gives way while gifts are being sent.
+        // A background task settles sent prepared gifts: it merges their two rows and schedules their next triggers. It
+        // gives way while gifts are being sent, so report this activity to it.
         self.settlement_pacer.record_send_attempt();
         let command = prepared::Command { turns_to_begin, ..Default::default() };
-        // If the outcome is unknown, `begin_turn` resumes any turn that has begun.
+        // An error is ignored: each item then goes to `begin_turn`, which resumes any turn that has begun after all.
         let outcome = group.replica.commit_business_command::<PreparedGiftBusiness>(&group.namespace, command).await;
         for grant in outcome.map(|outcome| outcome.answer.granted).unwrap_or_default() {
             let Some((index, expires_at, link)) = requested.get_mut(grant.request_index as usize) else { continue };

@@ -125,6 +125,7 @@ impl SaleHandler {
         let (status, _) = self
             .move_in_line(leader, MoveInLine { sale, user, action: action.into(), created_generation, priority: false })
             .await?;
+        // 0: the request has no position that the caller has seen before.
         self.place_to_proto(leader.namespace, &status, 0, leader.replica.current_time(), leader.call).await
     }
 

@@ -14,7 +14,8 @@ use crate::sale::SaleHandler;
 /// The user id that stands for a caller without an API key or a session. No real user id has a space.
 const PUBLIC_USER: &str = "public caller";
 
-/// The user for whom a request reads. Both fields are empty if the seller reads.
+/// The user for whom a request reads. `line_token` identifies the user's place, and replaces an API key. Both fields
+/// are empty if the seller reads.
 #[derive(Clone, Copy)]
 pub(crate) struct SaleReader<'a> {
     pub user: &'a str,

@@ -14,8 +14,8 @@ impl LeaderHandler<v1::RefundOrderRequest> for SaleHandler {
         leader: LeaderContext<'_>,
         message: v1::RefundOrderRequest,
     ) -> Result<v1::RefundOrderResponse, Error> {
-        // `voucher` is the number, counted from 1, of the gift card from which the amount is taken. It may be 0 if the
-        // order has at most one card.
+        // `voucher` is the number, counted from 1, of the gift card (a voucher with a balance) from which the amount is
+        // taken. It may be 0 if the order has at most one card.
         let v1::RefundOrderRequest { sale_id: sale, order_id: order, amount_won: won, voucher, .. } = message;
         let mut v = check_common_fields((&sale, &order), &message.reason, &message.operator)?;
         v.require(!message.request_id.is_empty(), "request_id", || {

@@ -43,6 +43,7 @@ impl LeaderHandler<v1::QuoteCancelRequest> for SaleHandler {
         let now = leader.replica.current_time();
         let quote = sale::quote_cancellation(&order, &command, now, leader.replica.feature_level_for_writes())
             .map_err(|refusal| Error::BusinessRefused { partition, refusal })?;
+        // The combined id of the sale and the order is also the id of the order's payment.
         let payment =
             leader.replica.small_read_local(|rows| payment::get(rows, leader.namespace, &order.sale_and_order_id()))?;
         let payment = payment.map(with_refund_deadline);

@@ -56,7 +56,7 @@ impl LeaderHandler<v1::PlaceOrderRequest> for SaleHandler {
                 Reason::AlreadyExists => Some("ALREADY_EXISTS"),
                 _ => None,
             },
-            // Apply counts new orders.
+            // New orders are counted when their command is applied.
             _ => None,
         };
         if let Some(result) = result_to_count {
@@ -202,6 +202,7 @@ impl PagedList for OrderList {
             let is_wanted = is_own && (self.sale_id.is_empty() || order.sale == self.sale_id);
             is_wanted.then(|| convert::order_without_codes(order, source))
         };
+        // An unwanted order yields `None`, but its cursor still advances the list.
         Ok(orders.into_iter().map(|order| (cursor_of(&order), convert_if_wanted(order))).collect())
     }
 }

@@ -57,7 +57,8 @@ impl LeaderHandler<v1::PayOrderRequest> for SaleHandler {
         let (order, payment) =
             await_payment(leader.replica, leader.call, changes, || read_order_and_payment(leader, &order), is_unpaid)
                 .await?;
-        // The payment was removed again, because its request never reached the provider.
+        // The payment was removed again, because its request never reached the provider. `state_at` also checks that
+        // the order's hold has not expired.
         if payment.is_none() && order.state_at(leader.replica.current_time()) == OrderState::Pending {
             return Err(Error::PaymentProviderNotReached { partition: leader.replica.number() });
         }

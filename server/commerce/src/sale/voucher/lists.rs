@@ -136,6 +136,7 @@ fn usable_in_order(
     let feature_level = source.replica.local_replica_feature_level();
     let is_usable = |index: &usize| {
         let voucher = &order.vouchers[*index];
+        // Only orders in these states show vouchers. A voucher is `Issued` while it can be used.
         order.is_completed_cancelled_or_refunded()
             && order.voucher_holder(voucher) == user
             && order.voucher_state(voucher, now, feature_level) == VoucherState::Issued

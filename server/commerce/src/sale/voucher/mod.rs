@@ -161,6 +161,7 @@ impl LeaderHandler<v1::ReturnVoucherRequest> for SaleHandler {
     ) -> Result<v1::ReturnVoucherResponse, Error> {
         let mut v = Violations::new();
         let shop_key = self.node.api_keys().key_if_shop_role(leader.call.api_key_id())?;
+        // The caller may name the use by its number, or by `use_id`: the request id with which the voucher was used.
         let use_number = message.use_number;
         v.require(use_number == 0 || message.use_id.is_empty(), "use_number", || {
             "expected no value when use_id is set".into()
