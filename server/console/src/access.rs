@@ -40,7 +40,8 @@ pub const CONSOLE_ROLES: &[Role] = &[Role::Operator, Role::Reader, Role::Markete
 /// The names of the screens, with their tab and the roles that may open them in addition to operators.
 ///
 /// `selected` acts on the selected rows of a list, `settle` resolves a manual review, and `campaign` creates a coupon
-/// sale.
+/// sale. `rate` sets a topic's rate limit and lateness target. `header` is a page without content, only with the
+/// header.
 const SCREENS: &[(Option<Tab>, &[Role], &[&str])] = &[
     (None, CONSOLE_ROLES, &["sign-in", "sign-out", "settings", "header"]),
     (Some(Tab::Tonight), &[Role::Reader], &["tonight", "topic", "gifts-today"]),

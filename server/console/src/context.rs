@@ -55,6 +55,7 @@ impl Console {
 #[derive(Clone)]
 pub struct Cx {
     pub console: Arc<Console>,
+    /// The name of the requested screen, which is also its relative URL.
     pub screen: &'static str,
     /// `None` before the sign-in.
     pub signed_in_caller: Option<Caller>,

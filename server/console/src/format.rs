@@ -1,4 +1,6 @@
 //! Times, durations and amounts as people read them. "Now" is the cluster's time.
+//!
+//! `Cx` is the context of a request, with its time zone and language. `tr!` and `t` choose the Korean or English text.
 
 use std::borrow::Borrow;
 

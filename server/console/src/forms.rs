@@ -15,7 +15,8 @@ const GENERATED_PARAMS: [&str; 4] = ["csrf", "request", "ns", "zone"];
 const REASON_CHARS_MAX: usize = 200;
 
 impl Cx {
-    /// Returns a form that changes something. `hidden` has the values that the person does not type.
+    /// Returns a form that changes something. It is posted to `screen`. `hidden` has the values that the person does
+    /// not type.
     pub fn new_post_form(&self, screen: &'static str, hidden: &[(&str, &str)], button: impl Into<String>) -> Form {
         // The cluster rejects a request id whose timestamp is too old. So take the timestamp from the cluster's clock,
         // which may be virtual.

@@ -154,6 +154,7 @@ impl Cx {
             "*" => tr!(self, "모든 네임스페이스", "All namespaces"),
             name => tr!(self, "네임스페이스 {name}", "Namespace {name}"),
         };
+        // `key_id` names the API key of the caller that paused it.
         let parts = [target, pause.reason.clone(), pause.key_id.clone(), self.format_time(pause.since)];
         join_details(parts)
     }

@@ -1,4 +1,4 @@
-//! The frame around every screen: navigation, person, cluster time and pauses.
+//! The frame around every screen: the navigation, the signed-in person, the cluster's time, and notices about pauses.
 
 use askama::Template;
 use input::number::format_with_commas;

@@ -17,9 +17,10 @@
 //! - `access`: the screens that each role may open.
 //! - `context`: `Cx`, one request with its caller, language and parameters. `calls`, `forms`, `format`, `labels` and
 //!   `failure` add the methods that screens use. `cache` shares results between requests.
-//! - `upload`: the files that a node holds. `worker`: the thread that reads them.
+//! - `upload`: the uploaded files that a node holds. `import_thread`: the thread that reads them.
 //! - `screens`: one file for each screen or group of forms.
-//! - `session`: cookies and sign-in. `layout`: the frame around a screen. `serve`: the path of a request.
+//! - `session`: cookies and sign-in. `layout`: the frame around a screen. `serve`: the handling of a request, from
+//!   start to end.
 
 /// Formats a text in the request's language: Korean first, then English.
 macro_rules! tr {

@@ -1,4 +1,4 @@
-//! The path of a request: identify the person, check the role and the form, run the screen, and add the headers.
+//! Handles a request: identifies the person, checks the role and the form, runs the screen, and adds the headers.
 //!
 //! A few small scripts refresh live pages, send forms, and clear a tab when its sign-in ends. A refresh must not make a
 //! click hit another control. So if it changes the control under the pointer, the script undoes it before the browser
@@ -136,7 +136,8 @@ impl<'a> RequestHandler<'a> {
             cx.signed_in_caller = Some(session::localhost_caller(head, cx.client_ip)?);
         }
         // The node limits the memory for request bodies by how much it trusts the caller, and reserves a part for
-        // operators. The local caller has no key and so no role, and counts as an operator.
+        // `Essential` callers, such as operators. The local caller has no key and so no role, and counts as an
+        // operator.
         if let Some((person, meter)) = cx.signed_in_caller.as_ref().zip(head.extensions.get::<BodyMeter>()) {
             let is_operator = person.role().is_none_or(|role| role == Role::Operator);
             meter.set_trust(if is_operator { CallerTrust::Essential } else { CallerTrust::ApiKey });
@@ -203,8 +204,8 @@ impl<'a> RequestHandler<'a> {
         self.read_preferences()
     }
 
-    /// Reads the namespace, language and zone from the parameters. A GET stores the last two in cookies. After an
-    /// error, the request is in the person's first namespace.
+    /// Reads the namespace, language and zone from the parameters. Stores the language in a cookie, and on a GET also
+    /// the zone. After an error, the request is in the person's first namespace.
     fn read_preferences(&mut self) -> Result<(), Error> {
         let cx = &mut self.cx;
         if let Some(language) = pages::Language::from_tag(cx.param("lang")) {
@@ -278,6 +279,7 @@ impl<'a> RequestHandler<'a> {
             "sign-in" => screens::sign_in::submit(&self.cx)
                 .await
                 .map(|(key, url)| self.replace_session(&session::signed_cookie_value(self.cx.node(), &key), url)),
+            // Without a new cookie value, the person is signed out.
             "sign-out" => Ok(self.replace_session("", "./".to_owned())),
             // The file was discarded because the node is already handling too many uploads.
             _ if self.cx.uploaded_file.is_discarded => Err(upload::IMPORT_BUSY_ERROR),
@@ -299,7 +301,7 @@ impl<'a> RequestHandler<'a> {
         }
     }
 
-    /// Deletes the cookies of all sign-ins, sets the new one unless `session` is empty, and redirects to `url`.
+    /// Deletes the cookies of all sign-ins, sets the new one unless its value is empty, and redirects to `url`.
     fn replace_session(&mut self, session: &str, url: String) -> Reply {
         self.response_cookies
             .extend(self.sign_ins.iter().map(|old| session::set_cookie_header(self.head, &old.cookie_name, "", 0)));
@@ -364,6 +366,7 @@ impl<'a> RequestHandler<'a> {
             ..cx.new_post_form(cx.screen, &[], cx.t("다시 보내기", "Send again"))
         };
         let title = cx.t("결과를 알 수 없습니다", "The outcome is unknown");
+        // The URL is that of the link back.
         let reply = cx.form_page(title, vec![Block::Text(text.into())], form, cx.url("./", &[]));
         self.render_reply(frame, reply, http_status_of(error), Some(self.cx.error_notice(error)))
     }
@@ -426,6 +429,7 @@ impl<'a> RequestHandler<'a> {
 
 /// Returns whether a form that failed with this error may have taken effect, at least in part.
 fn is_outcome_unknown(error: &Error) -> bool {
+    // Any transient error counts: one that a retry within some seconds may overcome.
     error.may_retry(RetryHorizon::ForSeconds) || matches!(error, Error::Internal(_))
 }
 

@@ -53,7 +53,7 @@ pub fn session_cookie_name(request: &Parts) -> String {
     }
 }
 
-/// Returns the name of the cookie that carries a notice to the next page. No other sign-in reads it.
+/// Returns the name of the cookie that carries a message for the user to the next page. Each session has its own name.
 pub fn notice_cookie_name(session: &str) -> String {
     format!("bosingak-notice-{}", short_hash(session))
 }
@@ -90,6 +90,7 @@ pub fn csrf_token(session: &str) -> String {
 pub fn signed_cookie_value(node: &Node, key: &ApiKey) -> String {
     let expiry_s = node.current_time().as_millis() / 1_000 + SIGN_IN_LIFETIME_S;
     let text = format!("{expiry_s}.{}-{}", short_hash(&node.config().cluster_name), generate_nonce());
+    // `sign` returns `None` only on a node without a keys file.
     format!("{}.{text}.{}", key.id, node.api_keys().sign(key, &text).unwrap_or_default())
 }
 

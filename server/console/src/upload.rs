@@ -17,7 +17,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The limit on a form without its file.
 pub const FORM_BYTES_MAX: usize = 64 << 10;
-/// Only one import runs. The other permits are for a double click and for a slow connection.
+/// The number of permits. Only one import runs at a time; the other permits are for a double click and for a slow
+/// connection.
 pub const UPLOADS_MAX: usize = 3;
 pub const IMPORT_BUSY_ERROR: Error =
     Error::Overloaded { what: "the node's one place for an import", retry_after: Duration::from_secs(5) };
@@ -51,7 +52,7 @@ impl Upload {
     }
 }
 
-/// Returns the fields of a multipart form, and its file.
+/// Returns the names and values of a multipart form's fields, and its file.
 pub async fn receive(
     body: Body,
     boundary: String,

@@ -15,6 +15,7 @@ impl Cx {
     /// Returns the notice for an error. Marketers and support staff see the API's own text only if the cause is
     /// unknown.
     pub fn error_notice(&self, error: &Error) -> Notice {
+        // A `Problem` is the error as the HTTP API reports it.
         let problem = Problem::from(error.clone());
         let detail = problem.detail().to_owned();
         let title = self.error_title(problem.reason());

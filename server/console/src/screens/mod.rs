@@ -43,6 +43,8 @@ pub fn show(cx: &Cx) -> BoxFuture<'_, ScreenResult> {
         "bulk" => bulk::show(cx).boxed(),
         "series" => series::show(cx).boxed(),
         "series-change" => series::pause_or_resume_form(cx).boxed(),
+        // The list of dead letters, parents that are not closed, and gifts and orders that need manual review. "settle"
+        // records the result of such a review.
         "attention" => attention::show(cx).boxed(),
         "settle" => manual_review::show(cx).boxed(),
         "sales" => sales::list(cx).boxed(),

@@ -1,4 +1,4 @@
-//! The choice of namespace and time zone.
+//! The choice of namespace and time zone. `cx.t` selects the Korean or the English text.
 
 use node::error::Error;
 use proto::v1::ListNamespacesRequest;
@@ -25,6 +25,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let namespaces = names.map(|names| vec![Block::links(names.iter().map(link))]);
 
     let expected = cx.t("Asia/Seoul과 같은 시간대 이름을 입력하세요.", "Enter the name of a zone, such as Asia/Seoul.");
+    // `form_error` is set when the form is shown again with an error, and must not fail a second time.
     if cx.form_error.is_none() && cx.has_non_empty_param("zone") && input::time::find_zone(cx.param("zone")).is_none() {
         return Err(Error::invalid("zone", expected));
     }

@@ -12,6 +12,7 @@ use crate::view::{Block, Input, Notice, Page, Reply, Section, Tone};
 
 pub fn show(cx: &Cx) -> Reply {
     let hint = cx.t("API 키 ID.SECRET에서 점 뒤의 부분입니다.", "The part after the dot in your API key, ID.SECRET.");
+    // The parameter `next` is the page to open after the sign-in.
     let mut form = cx.new_post_form("sign-in", &cx.params_named(&["next"]), cx.t("로그인", "Sign in")).fields([
         cx.field("id", cx.t("키 ID", "Key id")).with_input_type(Input::Username).required(),
         cx.field("secret", cx.t("시크릿", "Secret")).with_input_type(Input::Password).required().hint(hint),
@@ -25,6 +26,7 @@ pub fn show(cx: &Cx) -> Reply {
     let ended = Notice::new(Tone::Warning, cx.t("로그인이 만료되었습니다", "Your sign-in has ended"), [why.to_owned()]);
     // The parameter `form` means that a POST was redirected here.
     let blocks = cx.has_non_empty_param("form").then(|| Block::from(ended)).into_iter().chain([form.into()]).collect();
+    // The only section has no title.
     Page::new(cx.t("콘솔 로그인", "Sign in to the console"), vec![Section::new("", blocks)]).into()
 }
 

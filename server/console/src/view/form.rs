@@ -81,7 +81,7 @@ pub enum Input {
     File,
     /// Whether it is checked.
     Checkbox(bool),
-    /// The values with their names.
+    /// The options, each a pair of its value and its label.
     Select(Vec<(String, String)>),
 }
 

@@ -42,6 +42,7 @@ pub enum Reply {
 #[derive(Clone, Default)]
 pub struct Page {
     pub title: String,
+    /// Links that are shown as buttons.
     pub actions: Vec<Link>,
     pub sections: Vec<Section>,
     /// The URL from which the browser refreshes the page. Empty if the page does not refresh itself.
@@ -79,11 +80,14 @@ impl From<Page> for Reply {
 #[template(path = "section.html")]
 pub struct Section {
     pub title: String,
+    /// The text below the title.
     pub note: String,
+    /// Links that are shown as buttons beside the title.
     pub actions: Vec<Link>,
     pub blocks: Vec<Block>,
     /// The id by which a page refresh matches the section with its new version. If it is empty, the title is used.
     pub refresh_id: &'static str,
+    /// Whether its data could not be loaded.
     pub has_failed: bool,
     /// Whether the section is drawn without a frame, because its blocks have their own.
     pub is_bare: bool,
@@ -213,6 +217,7 @@ pub enum Cell {
     Text(String),
     /// Text that is not wrapped.
     NoWrap(String),
+    /// An identifier, which is shown as code.
     Id(String),
     Number(Tone, String),
     /// A number that links to the items that it counts.
@@ -221,6 +226,7 @@ pub enum Cell {
     /// A red badge, followed by a text.
     Flagged(&'static str, String),
     Link(Link),
+    /// Links that are shown as buttons.
     Actions(Vec<Link>),
     /// A bar with its text.
     Progress {
@@ -321,7 +327,7 @@ impl From<String> for NoticeLine {
     }
 }
 
-/// The colour of a block. It only repeats what the text says.
+/// The colour of a block. It never carries information that the text lacks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Tone {
     #[default]

@@ -49,7 +49,7 @@ impl<const N: usize> From<[Cell; N]> for Row<N> {
     }
 }
 
-/// The form that sends the keys of the checked rows to the console screen that is named `selected`.
+/// The form for an action on the checked rows. It sends their keys to the console screen with the name "selected".
 #[derive(Clone)]
 pub struct CheckedRowsForm {
     /// The names and values of the form's hidden fields.

@@ -14,6 +14,7 @@ use crate::view::{Block, Cell, Figure, Link, Notice, NoticeLine, Page, ScreenRes
 const PAGE_SIZE: u32 = 200;
 
 pub async fn show(cx: &Cx) -> ScreenResult {
+    // A rejected filter form is shown again with its error, and without results.
     if cx.form_error.is_some() {
         return Ok(list_page(cx, Vec::new()).into());
     }
@@ -134,6 +135,7 @@ fn campaign_page(cx: &Cx, campaign: &Campaign, topics: &[CampaignTopic]) -> Page
     let sent = format_with_commas(done);
     let all = format_with_commas(total);
     let text = tr!(cx, "{all}건 중 {sent}건 발송 완료 ({percent}%)", "{sent} of {all} sent ({percent}%)");
+    // `failed` includes the dead letters that were dropped (discarded); `dead_lettered` counts those that remain.
     let dropped = match campaign.failed.saturating_sub(campaign.dead_lettered) {
         0 => String::new(),
         count => {

@@ -26,7 +26,8 @@ fn page(cx: &Cx, search_text: &str, results: Vec<Section>) -> Reply {
         .hint(hint)
         .with_placeholder("010-1234-5678");
     let field = Field { value: search_text.to_owned(), ..field };
-    // `is_in_place` shows the results without leaving the page.
+    // `is_in_place` shows the results without leaving the page. The form has no hidden fields, and its section no
+    // heading.
     let form =
         Form { is_in_place: true, ..cx.new_post_form("customers", &[], cx.t("검색", "Search")).fields([field]) };
     let search = Section { is_narrow: true, ..Section::new("", vec![form.into()]) };
@@ -60,6 +61,7 @@ pub async fn search(cx: &Cx) -> ScreenResult {
     }
     // The section that is marked as the form's result gets the focus.
     sections[0].is_result = true;
+    // A code or a gift's link is a secret, which the search field must not show again.
     Ok(page(cx, if results.is_search_text_secret { "" } else { cx.param("search") }, sections))
 }
 

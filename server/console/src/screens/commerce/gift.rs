@@ -69,6 +69,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
         }
         GiftState::Sent | GiftState::Accepted => {
             let mut actions = vec![("resend", tr!(cx, "링크 다시 보내기", "Resend link"))];
+            // Refunding a gift that was already sent needs this right.
             if cx.has_right(DeniableRight::RefundsBeyondTerms) {
                 actions.push(("refund", tr!(cx, "{price} 환불", "Refund {price}")));
             }
@@ -78,6 +79,7 @@ fn allowed_actions(cx: &Cx, gift: &Gift) -> Vec<(&'static str, String)> {
     };
     // `trouble` describes the gift's current problem, such as a message that could not be sent.
     let has_undelivered_transfer = gift.state() == GiftState::Accepted && gift.transferred && !gift.trouble.is_empty();
+    // `FullData` is the right to read personal data without masks.
     if (matches!(gift.state(), GiftState::Reserved | GiftState::Sent) || has_undelivered_transfer)
         && cx.has_right(DeniableRight::FullData)
     {
@@ -182,6 +184,7 @@ pub async fn change_form(cx: &Cx) -> ScreenResult {
             form.fields([cx.reason_field()]).dangerous(),
         ),
     };
+    // The button's text is also the page's title, and the URL leads back to the gift.
     Ok(cx.form_page(
         button,
         vec![details_block(cx, &gift, false), Block::Text(text.into())],

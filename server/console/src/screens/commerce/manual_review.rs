@@ -26,7 +26,8 @@ fn refund_fingerprint(payment: &Payment) -> String {
     format!("{}+{}", payment.refunded_won, payment.owed_won)
 }
 
-/// Shows one form for each finding that is possible. `id` is that of a gift, or `SALE=ORDER`.
+/// Shows one form for each finding that is possible. `id` is that of a gift, or `SALE=ORDER` for an order. Their
+/// payment has the same id.
 pub async fn show(cx: &Cx) -> ScreenResult {
     let id = cx.param("id");
     let payment = none_if_not_found(cx.call(GetPaymentRequest { id: id.into(), ..Default::default() }).await)?

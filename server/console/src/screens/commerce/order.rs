@@ -1,4 +1,5 @@
 //! The page of one order: its vouchers without their codes, its timeline, and the forms that cancel and reissue them.
+//! To *reissue* a voucher is to replace its code, and optionally its *holder*, the user to whom it belongs.
 
 use node::error::Error;
 use node::security::api_keys::DeniableRight;
@@ -217,6 +218,7 @@ pub async fn cancel_form(cx: &Cx) -> ScreenResult {
         "yes",
         cx.t("약관과 관계없이 전액 환불 (사용한 것 포함)", "Ignore the terms, and refund in full, even if used"),
     );
+    // This form changes nothing. It shows this screen again, with the chosen units as parameters.
     let choice = cx.new_filter_form(
         "order-cancel",
         &[cx.params_named(ORDER_PARAMS), vec![("quote", "yes")]].concat(),

@@ -75,7 +75,8 @@ pub fn form(cx: &Cx, sale: &Sale, item: Option<usize>) -> Form {
             match (fingerprint_if_edited(cx, sale, setting), conflict_message(cx, sale, setting)) {
                 (None, _) => (fingerprint(&current), Field { value: current, ..field }),
                 (Some(shown_fingerprint), None) => (shown_fingerprint.to_owned(), field),
-                // The person sees the conflict now, so the next submission decides it.
+                // The form now shows the conflict, and carries the current value's fingerprint, so the next submission
+                // overwrites that value.
                 (Some(_), Some(error)) => (fingerprint(&current), Field { error, ..field }),
             };
         form.hidden.push((format!("was-{}", field.name), shown_fingerprint));
@@ -118,6 +119,8 @@ pub async fn submit(cx: &Cx) -> ScreenResult {
     }
 }
 
+/// Shows the changes for confirmation first. That page sends the same form again with the parameter `confirmed`, and
+/// then the changes are applied.
 async fn confirm_or_apply_edits(cx: &Cx) -> ScreenResult {
     let before = get_sale(cx).await?;
     let (after, changed) = merge_edits(cx, &before)?;

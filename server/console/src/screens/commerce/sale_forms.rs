@@ -1,4 +1,7 @@
 //! The forms that open or close a sale, and that create a *coupon campaign*: a sale with one free item.
+//!
+//! Forms and URLs name their target screen with a text, such as "campaign" or "sale-state". *Facts* are a list of
+//! labels and values.
 
 use node::error::Error;
 use proto::sale::v1::{CloseSaleRequest, GetSaleRequest, Item, OpenSaleRequest, PutSaleRequest, Sale, SaleState};

@@ -130,9 +130,11 @@ impl SaleSetting {
         let label = self.label(cx, sale);
         let field = cx.field(&name, &label);
         match self {
+            // `None` is the initial time.
             SaleSetting::OpensAt | SaleSetting::ClosesAt => cx.time_field(&name, &label, None).required(),
             SaleSetting::Stock(_) | SaleSetting::RejoinMax => field.required(),
             SaleSetting::Title | SaleSetting::RunningTime(_) => field,
+            // `Lines` is a text area.
             SaleSetting::Description(_) => field.with_input_type(Input::Lines),
             // A browser always sends a drop-down list, unlike a checkbox. So a missing parameter never means "no".
             SaleSetting::CloseWhenSoldOut | SaleSetting::RestrictReads => {

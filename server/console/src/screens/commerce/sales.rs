@@ -63,7 +63,8 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     let sale = get_sale(cx).await?;
     let id_param = [("id", sale.id.as_str())];
     let results = || sale.items.iter().filter_map(|item| item.results.as_ref());
-    // The URL of the next refresh carries this count and its time, from which that refresh computes the rate.
+    // The URL of the next refresh carries this count and the low 32 bits of its time, from which that refresh computes
+    // the rate.
     let order_requests = results().map(|result| result.requests).sum::<u64>();
     let now_ms = cx.now().as_millisecond();
     let previous_sample = cx.param("orders").parse::<u64>().ok().zip(cx.param("at").parse::<u32>().ok());
@@ -162,6 +163,7 @@ fn sale_figures(cx: &Cx, sale: &Sale, orders: u64, rate: Option<u64>, export: Op
     if sale.unknown_payments > 0 {
         let figure =
             Figure::new(cx.t("결제 여부 불명", "Payment unknown"), format_with_commas(sale.unknown_payments.into()));
+        // The link needs no text of its own. Each trigger of that topic asks the provider for the result of a payment.
         let queries = cx.link_if_permitted("", "triggers", &[("topic", "payment.query")]);
         figures.push(figure.remark(cx.format_relative_time(sale.unknown_since)).link(queries));
     }

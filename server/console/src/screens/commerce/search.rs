@@ -48,7 +48,7 @@ impl SearchResults {
     }
 }
 
-/// Searches for a text. With a `page` token, it only continues the search for an address.
+/// Searches for a text. With a `page_token`, it only continues the search for a phone number or an e-mail address.
 pub async fn find_gifts_and_orders(cx: &Cx, text: &str, page: &str) -> Result<SearchResults, Error> {
     let mut search = Search::new(cx, Instant::now() + SEARCH_TIME_MAX);
     if page.is_empty() {

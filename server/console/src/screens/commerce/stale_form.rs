@@ -17,5 +17,6 @@ pub fn stale_form_error(cx: &Cx) -> Error {
         "그 사이에 내용이 바뀌어 적용하지 않았습니다. 현재 내용을 확인한 뒤 다시 보내 주세요.",
         "It has changed meanwhile, so nothing was done. Check it, and submit again.",
     );
+    // No visible field has this name, so the error concerns the whole form.
     Error::invalid("request", text)
 }

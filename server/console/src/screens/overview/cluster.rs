@@ -1,4 +1,4 @@
-//! Cluster: alarms, nodes, partitions and executors, and the audit log.
+//! The screen "cluster", with alarms, nodes, partitions and executors, and the screen "audit", with the audit log.
 
 use std::collections::BTreeMap;
 
@@ -188,12 +188,15 @@ pub async fn show_audit_log(cx: &Cx) -> ScreenResult {
             page.entries.iter().map(|entry| audit_row(cx, entry)),
             empty,
         );
+        // The link keeps the parameter `since`.
         let next = Block::links([cx.next_page_link(&page.next_page_token, &["since"])]);
         sections.push(Section::new(cx.t("기록", "Entries"), vec![table, next]).note(cx.t("오래된 순", "Oldest first")));
     }
     Ok(Page::new(cx.t("감사 로그", "Audit log"), sections).into())
 }
 
+/// Returns the cells of an entry. Its `subject` lists the ids and settings in the request, and its `reason` is the
+/// caller's own note. Its `outcome` is `OK` or the reason of the error.
 fn audit_row(cx: &Cx, entry: &AuditEntry) -> [Cell; 7] {
     let outcome = match entry.outcome.as_str() {
         "" => cx.badge(Tone::Warning, "알 수 없음", "Unknown"),

@@ -54,8 +54,8 @@ fn redirect_to_previous_screen(cx: &Cx, notice: String) -> Reply {
     cx.redirect_with_notice(notice, screen, &params)
 }
 
-/// Returns whether the topic or namespace has a pause of its own, and a version text that changes with every pause and
-/// resume. The form sends that text back as `seen`.
+/// Returns whether the topic or namespace is itself paused, apart from any wider pause, and a version text that changes
+/// with every pause and resume. The form sends that text back as `seen`.
 async fn pause_state(cx: &Cx) -> Result<(bool, String), Error> {
     let node = cx.node();
     tokio::join!(
@@ -136,6 +136,7 @@ pub async fn resume_form(cx: &Cx) -> ScreenResult {
     let request =
         ListBacklogRequest { namespace: pause_scope_namespace(cx), topic: cx.param("topic").into(), partition: None };
     let backlog = cx.call_unaudited(request).await?;
+    // `unconfirmed` lists the partitions whose counts may be missing, for example because they have no leader.
     let waiting = match backlog.unconfirmed.is_empty() {
         true => cx.format_trigger_count(backlog.topics.iter().map(|topic| topic.waiting).sum()),
         false => cx.t("알 수 없음", "unknown").to_owned(),
@@ -151,6 +152,7 @@ pub async fn resume_form(cx: &Cx) -> ScreenResult {
 }
 
 pub async fn resume(cx: &Cx) -> ScreenResult {
+    // Fails if it was paused after the form was shown.
     detect_pause_change(cx, false).await?;
     let namespace = pause_scope_namespace(cx);
     let unconfirmed_partitions = match cx.param("topic") {

@@ -1,6 +1,6 @@
 //! The charts of what is due.
 //!
-//! A **cell** of a forecast counts the triggers that are due in one minute or one second.
+//! A `ForecastCell` counts the triggers that are due in one minute or one second. A plain `Cell` is that of a table.
 
 use input::number::format_with_commas;
 use jiff::{SignedDuration, Timestamp};
@@ -25,6 +25,7 @@ pub enum Resolution {
 }
 
 impl Resolution {
+    /// Returns the request for a chart of all topics.
     pub fn forecast_request(self) -> ForecastRequest {
         let length = |seconds| Some(prost_types::Duration { seconds, nanos: 0 });
         ForecastRequest { topic: String::new(), step: length(self as i64), span: length(self as i64 * BARS_PER_CHART) }

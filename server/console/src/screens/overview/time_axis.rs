@@ -18,6 +18,8 @@ pub struct TimeAxis {
 }
 
 impl TimeAxis {
+    /// Returns a chart with a bar for each count above zero. `unit` labels the value axis, and `tone` selects the
+    /// colour.
     pub fn bar_chart(self, cx: &Cx, unit: &'static str, tone: Tone, counts: Vec<(Timestamp, u64)>) -> Block {
         let label = |at: Timestamp, format: &str| at.to_zoned(cx.zone.clone()).strftime(format).to_string();
         let position = |at: Timestamp| at.duration_since(self.start).as_secs_f64() / self.span_s as f64;

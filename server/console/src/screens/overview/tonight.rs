@@ -253,7 +253,7 @@ fn late_row(cx: &Cx, late: &LateTrigger) -> [Cell; 5] {
     ]
 }
 
-/// Counts the gifts of today and tomorrow. It reads each of them, so it is not refreshed.
+/// Counts the gifts of today and tomorrow. That reads each of them, so the page does not refresh itself.
 pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
     let today = cx.now().to_zoned(cx.zone.clone()).date();
     let start = |days: i64| {
@@ -266,7 +266,8 @@ pub async fn show_gift_summary(cx: &Cx) -> ScreenResult {
         let mut sums = [0; 7];
         loop {
             let page = cx.call_unaudited(request.clone()).await?;
-            // `due` counts the paid gifts whose send time has not come yet.
+            // `due` counts the paid gifts whose send time has not come yet, and `waiting` the unsent ones whose time
+            // has come.
             let counts =
                 [page.due, page.waiting, page.sent, page.unknown, page.failed, page.cancelled, page.pending_payment];
             sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);

@@ -148,6 +148,7 @@ fn status_blocks(
     if !warnings.is_empty() {
         blocks.push(attention_notice(cx, warnings).into());
     }
+    // `outstanding` triggers are held by executors. `waiting` ones are due, but have not been delivered.
     let running = format_with_commas(backlog.outstanding);
     blocks.push(Block::figures([
         CountKind::Scheduled.figure(cx, name, counts.scheduled),
@@ -225,7 +226,8 @@ fn recent_work_blocks(cx: &Cx, name: &str, activity: &GetTopicActivityResponse) 
     let names = [cx.t("완료", "Completed"), cx.t("실패한 시도", "Failed attempts"), cx.t("최대 대기", "Most waiting")];
     let label = cx.t("15분 단위 수치", "By quarter hour");
     let headers = [cx.t("시각", "Time"), names[0], names[1], names[2]];
-    // The linked list filters by due time, so it omits work that was due before the recorded activity begins.
+    // The linked list of triggers filters by due time, so it omits work that was due before the recorded activity
+    // begins. The links need no text, because the figures themselves are clicked.
     let since = cx.format_time_for_input(activity.since);
     let completed = cx.link_if_permitted("", "triggers", &[("topic", name), ("state", "COMPLETED"), ("from", &since)]);
     let errors = Link::new("", "#errors".into());

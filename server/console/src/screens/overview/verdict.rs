@@ -2,7 +2,8 @@
 //! remedy, and the peaks of due work.
 //!
 //! A **finding** is a reason why work will or may be late. A certain one is a **problem**, and an uncertain one a
-//! **doubt**.
+//! **doubt**. A topic's **target** is the lateness that it accepts. A **peak** is work of one topic that is due closely
+//! together.
 
 use input::number::format_with_commas;
 use node::error::Error;
@@ -71,6 +72,7 @@ pub async fn verdict_and_peak_sections(cx: &Cx, status: Option<&Result<StatusRes
         let title = cx.t("판정 제외", "Not judged");
         notices.push(Notice::new(Tone::Plain, title, finding_lines(cx, &verdict.unjudged, false)).into());
     }
+    // `as_of` is missing only if the call has failed.
     let peaks = Section::new(cx.t("피크", "Peaks"), vec![peak_table(cx, &verdict.peaks, verdict.as_of.is_some())]);
     [Section::new("", notices).without_border().refresh_id("verdict"), peaks.refresh_id("peaks")]
 }

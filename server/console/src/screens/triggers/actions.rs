@@ -19,6 +19,7 @@ pub enum TriggerAction {
     RetryNow,
     Requeue,
     Cancel,
+    /// Cancels a trigger that has already fired.
     Abort,
     DropDeadLetter,
     /// Declares that a parent gets no further children.
@@ -44,6 +45,7 @@ impl TriggerAction {
         all.find(|action| action.param_value() == cx.param("action")).ok_or_else(|| no_such_error("action"))
     }
 
+    /// Returns the value of the request parameter `action`.
     pub fn param_value(self) -> &'static str {
         ["move", "run", "retry", "requeue", "cancel", "abort", "drop", "close"][self as usize]
     }

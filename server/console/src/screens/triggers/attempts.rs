@@ -74,6 +74,7 @@ pub fn section(cx: &Cx, trigger: &Trigger) -> Option<Section> {
         cx.t("실행기", "Executor"),
         cx.t("오류", "Error"),
     ];
+    // "" is the text for a table without rows, which cannot occur here.
     let mut blocks = vec![Block::table(title, headers, rows, "")];
     let counts = [
         (cx.t("응답 없이 만료된 시도", "Expired leases"), trigger.expired_leases),

@@ -118,7 +118,7 @@ async fn open_parent_table(cx: &Cx) -> Result<Vec<Block>, Error> {
     Ok(vec![Block::table(cx.t("부모 트리거", "Parents"), headers, parents.iter().flatten().filter_map(row), empty)])
 }
 
-/// Returns the link to the next page of the list whose token is the parameter `name`.
+/// Returns the link to a list's next page. Each list has its own URL parameter, `token_param`, for its page token.
 fn show_more_link(cx: &Cx, name: &str, token: &str) -> Block {
     Block::links([cx
         .link_if_permitted(cx.t("더 보기", "Show more"), "attention", &[(name, token)])
@@ -162,7 +162,7 @@ async fn orders_to_review(cx: &Cx) -> Result<Vec<Block>, Error> {
 }
 
 fn order_row(cx: &Cx, order: &Order) -> [Cell; 4] {
-    // This is the id of the order's payment.
+    // `SALE=ORDER` is the id of the order's payment, which the screen "settle" takes.
     let id = format!("{}={}", order.sale_id, order.id);
     let problem = Cell::Text(cx.translate_event(order.events.last().map_or("", |event| &event.what)));
     let settle = cx.link_if_permitted(cx.t("처리", "Settle"), "settle", &[("id", &id)]);

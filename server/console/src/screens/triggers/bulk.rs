@@ -1,5 +1,6 @@
 //! Bulk changes of all triggers that match a filter. A GET previews the change in its URL, and the form below the
-//! preview applies it. A *shift* moves the due times by a fixed duration.
+//! preview applies it. A *shift* moves the due times by a fixed duration. A *skip* turns the due triggers of paused
+//! topics into dead letters.
 
 use std::collections::BTreeMap;
 
@@ -314,6 +315,7 @@ pub async fn apply(cx: &Cx) -> ScreenResult {
         let unfinished = |error: Error| Error::OutcomeUnknown { reason: format!("the change is unfinished: {error}") };
         page = retry(|| cx.call_unaudited(request.clone())).await.map_err(unfinished)?;
     }
+    // Unlike the sum of the pages, `changed_total` includes the calls whose response was lost.
     let count = cx.format_trigger_count(page.changed_total.unwrap_or(changed));
     let mut notice = match action {
         BulkAction::Shift => tr!(cx, "{count}를 옮겼습니다.", "Shifted {count}."),

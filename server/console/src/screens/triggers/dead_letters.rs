@@ -103,6 +103,7 @@ fn group_row(cx: &Cx, group: &ErrorGroup) -> (String, [Cell; 6]) {
         Cell::NumberLink(Link::new(format_with_commas(group.count), list_url.clone())),
         cx.time_cell(group.first),
         cx.time_cell(group.last),
+        // The text names the row for screen readers.
         Cell::actions(&format!("{}: {}", group.topic, group.error), [requeue, drop]),
     ];
     (list_url, cells)
@@ -131,7 +132,9 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
             cx.topic_cell(&trigger.topic),
             // The time at which it was dead-lettered.
             cx.time_cell(trigger.receipt.as_ref().and_then(|receipt| receipt.decided)),
+            // Other triggers wait for this dead letter until it is requeued or dropped.
             match trigger.blocks_others {
+                // `Flagged` shows a red badge before the error.
                 true => Cell::Flagged(cx.t("다른 작업 차단", "Blocks others"), error),
                 false => Cell::Text(error),
             },
@@ -145,6 +148,7 @@ async fn list_section(cx: &Cx, conditions: &DeadLetterFilter) -> Result<Section,
         selected_rows::make_selectable(cx, "dead-letters", table, &trigger_page.triggers),
         pager::navigation_links(cx, &trigger_page.next_page_token, &FILTER_PARAMS),
     ];
+    // A trigger's id shows whether a business, such as gifts, created it.
     if trigger_page.triggers.iter().any(|trigger| !TriggerAction::Requeue.is_allowed_for_id(&trigger.id)) {
         let title = cx.t("다시 실행할 수 없는 것이 있습니다", "Some cannot be requeued");
         let line = tr!(

@@ -13,7 +13,8 @@ use crate::context::Cx;
 use crate::format::{OptionalTime, from_proto_time};
 use crate::view::{Field, Link};
 
-/// The parameters of a filter.
+/// The URL parameters of a filter. `from` and `to` limit the due time, and `died-from` and `died-to` the time of
+/// dead-lettering.
 pub const PARAMS: [&str; 10] =
     ["topic", "label", "from", "to", "blocked", "state", "error", "group", "died-from", "died-to"];
 /// The parameters that select only dead letters. A `group` is an error text with `*` in place of ids and the like.
@@ -97,7 +98,7 @@ fn read_time_range(cx: &Cx, from: &str, to: &str) -> Result<(OptionalTime, Optio
 }
 
 /// Returns the bulk actions that would change only triggers which the request's filter lists. `later` and `earlier`
-/// shift the due times.
+/// shift the due times, `abort` also cancels fired triggers, and `skip` moves due triggers to the dead letters.
 pub fn applicable_bulk_actions(cx: &Cx) -> &'static [&'static str] {
     bulk_actions_for(&cx.params_named(&PARAMS))
 }

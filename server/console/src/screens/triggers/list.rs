@@ -25,10 +25,12 @@ async fn form(cx: &Cx) -> Section {
     let options = [&not_ended[..], &STATES.map(|state| (value(state), cx.state_name(state)))].concat();
     let states = cx.select_field("state", cx.t("상태", "State"), &options);
     let fields = filter::form_fields(cx).await.into_iter().chain([states]);
+    // The arguments are the screen that the form opens, its hidden fields, and the text of its button.
     let form = cx.new_filter_form("triggers", &[], cx.t("조회", "Filter")).fields(fields);
     let by_id = cx
         .new_filter_form("trigger", &[], cx.t("열기", "Open"))
         .fields([cx.field("id", cx.t("트리거 ID", "Trigger id")).required()]);
+    // `Details` is collapsed until it is clicked. The section has no title.
     let by_id = Block::Details(cx.t("ID로 열기", "Open by id"), vec![by_id.into()]);
     Section::new("", vec![form.side_by_side().into(), by_id])
 }

@@ -2,8 +2,8 @@
 //!
 //! - `actions`, `selected_rows` and `bulk` change one trigger, the selected rows of a list, and all matches of a
 //!   filter.
-//! - `attention`: the page of dead letters, parents that are not closed, and gifts and orders in manual review.
-//! - `earlier_shifts`: warns that an earlier bulk change has already moved due times.
+//! - `attention`: the page of dead letters, parents that still accept children, and gifts and orders in manual review.
+//! - `earlier_shifts`: warns that a past bulk change has already moved due times.
 //! - `trigger_links`: shows what blocks a trigger, what it is linked to, and its children.
 
 mod actions;

@@ -1,7 +1,7 @@
 //! Actions on the selected rows of a list. A GET asks for confirmation, and a POST applies them.
 //!
-//! The key of a row has its generation, so an action never changes a trigger that was moved or replaced after the
-//! person saw it.
+//! The value of a row's checkbox, its *key*, includes the trigger's generation. So an action never changes a trigger
+//! that was moved or replaced after the person saw it.
 
 use futures::future::join_all;
 use node::error::Error;
@@ -140,6 +140,7 @@ fn confirmation(cx: &Cx, action: TriggerAction, chosen: &[Trigger]) -> Vec<Block
         Some((verb, rest)) => tr!(cx, "{count} {verb} {rest}", "{verb} {count} {rest}"),
         None => tr!(cx, "{count} {verb}", "{verb} {count}"),
     };
+    // "selected" is the name of this screen, to which the form is posted.
     let form = cx
         .new_post_form("selected", &hidden, button)
         .fields((action == TriggerAction::DropDeadLetter).then(|| cx.reason_field()));

@@ -49,6 +49,8 @@ fn series_row(cx: &Cx, series: &Series) -> [Cell; 8] {
         _ => (cx.badge(Tone::Muted, "종료", "Ended"), None),
     };
     let counts = status.counts.unwrap_or_default();
+    // The dates that did not run, by reason. `clock_change`: a change of the zone's offset skipped or repeated the
+    // local time. `refused`: the date's trigger could not be scheduled.
     let skipped = [
         (counts.missed, cx.t("놓침", "missed")),
         (counts.overlap, cx.t("이전 실행과 겹침", "overlapped")),
@@ -90,7 +92,8 @@ async fn current_revision(cx: &Cx) -> Result<Option<SeriesRevision>, Error> {
         .await
 }
 
-/// The form carries the series' revision as `seen`, so that sending it again does not undo a later change.
+/// Shows the form. Its field `seen` carries the series' revision, which also changes with each pause and resume, so
+/// that submitting the form again does not undo a later change.
 pub async fn pause_or_resume_form(cx: &Cx) -> ScreenResult {
     let id = cx.param("id");
     let (title, text) = match cx.param("action") {

@@ -44,6 +44,7 @@ pub async fn show(cx: &Cx) -> ScreenResult {
     sections.extend(trigger_links::sections(cx, &trigger));
     sections.push(Section::new(cx.t("상세", "Details"), vec![details(cx, &trigger)]));
     sections.extend(attempts::section(cx, &trigger));
+    // `unreadable` means that the output is encrypted, and this node lacks the key.
     if trigger.state() == TriggerState::Completed && (trigger.unreadable || !trigger.output.is_empty()) {
         sections
             .push(Section::new(cx.t("출력", "Output"), vec![payload_or_output_block(cx, &trigger, &trigger.output)]));
@@ -72,6 +73,7 @@ fn details(cx: &Cx, trigger: &Trigger) -> Block {
         (cx.t("캠페인", "Campaign"), campaign.unwrap_or_else(|| Cell::text(""))),
         (cx.t("소속", "Belongs to"), owning_record_link(cx, &trigger.id).map_or_else(|| Cell::text(""), Cell::Link)),
         (cx.t("예정 시각", "Due"), Cell::Text(cx.format_long_time(trigger.due))),
+        // Set only if `due` is later than requested: the time had passed, or links delayed the trigger.
         (cx.t("요청한 시각", "Requested time"), cx.time_cell(trigger.requested_due)),
         (cx.t("생성", "Created"), cx.time_cell(trigger.created)),
         (cx.t("레이블", "Labels"), Cell::Id(labels_text(trigger))),

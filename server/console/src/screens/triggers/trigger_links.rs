@@ -100,10 +100,12 @@ pub async fn explain_blocking(cx: &Cx, trigger: &Trigger) -> Result<Vec<Section>
         Some(_) => Notice::new(Tone::Bad, cx.t("데드 레터 때문에 차단되었습니다", "A dead letter blocks it"), lines),
         None => Notice::new(Tone::Info, cx.t("다른 트리거를 기다리고 있습니다", "It waits for other triggers"), lines),
     };
+    // The section has no title, so it needs an id by which an automatic refresh of the page finds it.
     let mut sections = vec![Section::new("", vec![notice.into()]).without_border().refresh_id("why")];
     if !rows.is_empty() {
         let title = cx.t("기다리는 대상", "Waits for");
         let headers = ["ID", cx.t("관계", "Link"), cx.t("상태", "State")];
+        // The table has rows, so it needs no text for the empty case.
         sections.push(Section::new(title, vec![Block::table(title, headers, rows, "")]));
     }
     Ok(sections)
@@ -170,6 +172,7 @@ pub fn sections(cx: &Cx, trigger: &Trigger) -> Vec<Section> {
     let mut sections = Vec::new();
     if let Some(counts) = trigger.child_counts {
         let label = format!("parent={}", trigger.id);
+        // The figure supplies the text of its hyperlink. An empty `state` lists children in any state.
         let list = |state| cx.link_if_permitted("", "triggers", &[("label", &label), ("state", state)]);
         // Children that have ended no longer have the label, so no list has them.
         let figures = [

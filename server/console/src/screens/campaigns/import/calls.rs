@@ -42,6 +42,8 @@ pub async fn compare_with_cluster(cx: &Cx, rows: &mut ImportRows, worker: &mut I
         let answers = join_all(lookups).await;
         for ((index, request), answer) in chunk.iter().zip(requests).zip(answers) {
             let ((outcome, detail), stored) = answer?;
+            // `Ready` means valid and not sent yet. If such a row has a trigger, that was cancelled and can be
+            // restarted.
             match (outcome, stored) {
                 (RowOutcome::Ready, Some(stored)) => {
                     _ = rows.restartable_cancelled_rows.insert(*index, stored.generation)
@@ -203,7 +205,8 @@ fn cancelled_result(cx: &Cx) -> RowResult {
     (RowOutcome::CancelledEarlier, why.into())
 }
 
-/// Schedules the rows that are ready. Stops if the cluster does not answer, and returns the first error.
+/// Schedules the rows that are *ready*: valid, and not sent yet. Stops if the cluster does not answer, and returns the
+/// first error.
 pub async fn schedule_ready_rows(cx: &Cx, rows: &mut ImportRows, worker: &mut ImportThread) -> Result<(), Error> {
     let ready = ready_indexes(&rows.entries);
     let advice = cx.t("같은 파일을 다시 가져오세요.", "Import the same file again.");

@@ -30,6 +30,7 @@ const OPTION_FIELDS: [&str; 11] = [
     "allow-past",
 ];
 
+/// Returns the page with the form, and below it the `result` of a dry run or an import.
 pub fn page(cx: &Cx, result: Option<Section>) -> Reply {
     let key_topics = allowed_topics(cx);
     let topic = key_topics.first().filter(|topic| !topic.ends_with('*')).map_or("", String::as_str);

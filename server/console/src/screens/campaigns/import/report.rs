@@ -52,10 +52,12 @@ pub fn blocks(cx: &Cx, rows: &ImportRows, stage: ImportStage, topic_warning: Opt
                 Cell::Badge(Tone::Bad, outcome_name(cx, entry.outcome).into()),
                 Cell::text(&entry.detail),
             ];
+            // The first element is the table row's key.
             (entry.row_number.to_string(), cells)
         };
         let headers = [cx.t("행", "Row"), "ID", cx.t("결과", "Result"), cx.t("원인", "Cause")];
         let label = cx.t("문제가 있는 행", "Rows with problems");
+        // The last argument is the text for a table without rows, which cannot occur here.
         blocks.push(Block::table(label, headers, problem_rows.iter().take(PROBLEM_ROWS_SHOWN_MAX).map(row), ""));
     }
     if problem_rows.len() > PROBLEM_ROWS_SHOWN_MAX {

@@ -25,6 +25,7 @@ pub struct ImportFile {
 /// The rows of a file, with the results and warnings of their check.
 pub struct ImportRows {
     pub file: Arc<ImportFile>,
+    /// One entry for each row, with its outcome so far.
     pub entries: Vec<RowReportEntry>,
     pub warnings: Vec<Message>,
     /// The rows that can be scheduled again, because their trigger was cancelled before any executor received it. Maps
