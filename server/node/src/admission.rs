@@ -84,6 +84,7 @@ impl<'a> NamespaceAdmission<'a> {
         let find = |rows: &dyn Read| {
             read::get_if_retained_at(rows, self.namespace, &command.id, self.partition.current_time())
         };
+        // These two rules leave an existing trigger unchanged.
         if matches!(command.if_exists(), IfExists::Same | IfExists::Keep)
             && self.partition.small_read_local(find)?.is_some()
         {
@@ -144,6 +145,8 @@ impl<'a> NamespaceAdmission<'a> {
         self.reserve_quota_up_to(1, count_new).await
     }
 
+    /// Like [`Self::reserve_quota`], but up to `schedules_max` of the new triggers count against the quota of schedules
+    /// per second.
     async fn reserve_quota_up_to(
         &self,
         schedules_max: u64,

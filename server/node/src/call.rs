@@ -18,11 +18,11 @@ const DEFERRABLE_HEADER: &str = "bosingak-can-wait";
 #[derive(Clone, Copy, Debug)]
 pub struct CallContext {
     pub forwarded: bool,
-    /// Whether the call reports outcomes of a worker that is idle. The leader may then
-    /// [defer](leader::rounds) them until its next entry.
+    /// Whether the call reports outcomes of an executor that is idle. The leader may then [defer](leader::rounds) them
+    /// until its next entry.
     pub is_deferrable: bool,
     api_key_id: &'static str,
-    /// The whole time that the call may take. See [`CallContext::time_left`] for the rest of it.
+    /// The whole time that the call may take. [`CallContext::time_left`] returns how much of it remains.
     pub timeout: Duration,
     deadline: Instant,
     trace: Option<TraceParent>,
@@ -105,7 +105,8 @@ impl CallContext {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Runs the work of a call that may read many rows, so that it [ends in time](crate::deadline).
+    /// Runs the work of a call that may read many rows in its own task, which ends if the future is dropped. Lists end
+    /// their page early, so that the response [meets the deadline](crate::deadline).
     pub async fn spawn_with_deadline<T: Send + 'static>(
         self,
         work: impl Future<Output = Result<T, Error>> + Send + 'static,

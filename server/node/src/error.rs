@@ -6,7 +6,7 @@ use scheduler::reply::Refusal;
 
 use crate::error_limits;
 
-/// Converts a field error that a domain found before anything was proposed.
+/// Converts a field error that a business found before anything was proposed.
 pub fn invalid_field_from_refusal(refusal: domain::Refusal) -> Error {
     Error::invalid(refusal.field, format!("expected {}", refusal.expected))
 }
@@ -54,7 +54,8 @@ pub enum Error {
     /// A handler found a state that does not allow the call. The call had no effect.
     #[error("{why}")]
     WrongState { why: &'static str },
-    /// The call would skip the triggers of a topic, which is allowed only while that topic is paused.
+    /// The call would move the due triggers of a topic to the dead letters, which is allowed only while that topic is
+    /// paused.
     #[error("topic {topic} is not paused: run `bosingak topic pause {topic}` first")]
     NotPaused { topic: String },
     /// This node lacks an option that the call needs.
@@ -108,6 +109,7 @@ pub enum Error {
     /// The cursor of a watch is older than the retained changes, or comes from another leader.
     #[error("the cursor is too old to resume from; watch from the beginning")]
     StaleCursor,
+    /// `AdvanceClock` needs a test clock, but this node uses the system clock.
     #[error("the clock of this node is not virtual")]
     ClockNotVirtual,
     /// The leader's clock has jumped and no majority confirms it, so the jump is ignored. A time that is relative to

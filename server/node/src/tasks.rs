@@ -23,7 +23,7 @@ const RESERVE_STORE_FILES_EVERY: Duration = Duration::from_millis(250);
 const POLL_API_KEYS_EVERY: Duration = Duration::from_secs(2);
 const POLL_TLS_AND_PAYLOAD_KEYS_EVERY: Duration = Duration::from_millis(500);
 
-/// Opens the data directory, and answers the other nodes on `listener`.
+/// Opens the data directory, and answers the other nodes on `listener`. `member` is this node's id and addresses.
 pub fn open_node(
     config: Config,
     member: raft::Member,
@@ -33,6 +33,7 @@ pub fn open_node(
     Box::pin(async {
         let node = Node::open(config, member, listener, clock).await?;
         node.queries().register::<quota::PendingCountQuery>();
+        // The argument is the state from which this node answers the query.
         node.queries().register_node_query::<quota::PendingQuotaUsageQuery>((
             node.cluster().quotas.clone(),
             node.partitions().to_vec(),
@@ -57,6 +58,7 @@ pub fn background_tasks(node: &Node) -> Vec<BoxFuture<'static, ()>> {
     node.partitions()
         .iter()
         .for_each(|partition| crate::metrics::record_lateness_target_results(partition.number(), (0, 0)));
+    // The callback lets a leader find the pauses of topics and namespaces that its partition has not stored yet.
     let run_partition = |partition: &Partition| {
         let node = node.clone();
         let partition_for_sync = partition.clone();

@@ -1,8 +1,8 @@
 //! Tracks the feature level that each node's build supports. A leader writes at a higher level only when all members
 //! support it (see `scheduler::upgrade`).
 //!
-//! A peer is **outdated** if its build is older than the previous release. It would halt at the entries of this build,
-//! so Raft treats it as unreachable ([`raft::HandshakeCheck`]).
+//! A peer is **outdated** if its build is older than the previous release. It would halt at the log entries that this
+//! build writes, so Raft treats it as unreachable ([`raft::HandshakeCheck`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -101,6 +101,7 @@ impl PeerLevels {
     }
 
     /// Returns the highest level that this node and all of `others` support, and at least that of the previous release.
+    /// A node that has not reported its level counts as running the previous release.
     fn common_level(&self, others: impl Iterator<Item = u64>) -> u32 {
         level_to_write(PREVIOUS_RELEASE_LEVEL, max_supported_level(), others.map(|node| self.reported_by(node)))
     }

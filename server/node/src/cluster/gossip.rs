@@ -20,6 +20,7 @@ const GOSSIP_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) trait Gossip: WireFormat + Clone + Default + PartialEq + Send + Sync + 'static {
     /// The name of the file in the data directory.
     const FILE: &'static str;
+    /// The request between nodes that carries the value. Its response is empty.
     const OPCODE: Opcode<Self, ()>;
 
     fn to_file(&self) -> Vec<u8> {
@@ -83,7 +84,8 @@ impl<T: Gossip> GossipedValue<T> {
         }
     }
 
-    /// Keeps the file and the other nodes up to date until dropped. Calls `before_publish` before each publication.
+    /// Keeps the file and the other nodes up to date until dropped. Calls `before_broadcast` at the start of each
+    /// repetition.
     pub async fn keep_saving_and_broadcasting(&self, raft: &raft::Node<PartitionMachine>, before_publish: impl Fn()) {
         loop {
             before_publish();

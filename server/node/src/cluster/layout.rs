@@ -1,8 +1,9 @@
 //! The number of replicas that each partition should have, and the availability zone of each node. This is only the
 //! goal: the members of each Raft group show where its replicas are.
 //!
-//! A cluster without a count has every partition on every node. The count is set at bootstrap or by the leader of
-//! partition 0. It is gossiped, and the newer of two wins.
+//! A cluster without a replica count has every partition on every node. The count is set at bootstrap or by the leader
+//! of partition 0. It is gossiped as a [`ReplicationFactor`], whose `term` and `sequence` are its version, and the
+//! newer of two wins.
 
 use std::collections::BTreeMap;
 use std::io;

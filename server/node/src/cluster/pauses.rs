@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use crate::partition::Replica;
 
-/// A node that has not begun a comparison for this long was frozen. One round of `pause_sync` takes at most 5 s.
+/// A node that has not begun a comparison for this long was frozen. One iteration of `pause_sync` takes at most 5 s.
 const FROZEN_AFTER: Duration = Duration::from_secs(6);
 /// For this long after a freeze, leaders look for missed pauses before each entry.
 const CHECK_PERIOD_AFTER_FREEZE: Duration = Duration::from_secs(3);

@@ -48,7 +48,7 @@ impl LeaderPins {
         self.table.save_and_broadcast(raft).await;
     }
 
-    /// Takes the pins that another node sent. The next round of [`keep_in_sync`](Self::keep_in_sync) saves them.
+    /// Takes the pins that another node sent. [`keep_in_sync`](Self::keep_in_sync) saves them later.
     pub fn merge_from_peer(&self, raft: &raft::Node<PartitionMachine>, received: PinTable) {
         self.merge(received);
         self.update_balancer(raft);

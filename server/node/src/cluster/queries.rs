@@ -26,8 +26,9 @@
 //! let total: u64 = node.query_all_partitions(&query, call).await?.into_iter().sum();
 //! ```
 //!
-//! - **Node.** A query runs on this node's replica if that is [usable](Replica::is_usable). Nothing is encoded or
-//!   copied then. Otherwise, and while this node is unfit and a majority serves, it runs on the partition's leader.
+//! - **Node.** A query runs on this node's replica if that has received the group's data and is still a member. Nothing
+//!   is encoded or copied then. Otherwise, and while this node is unfit to serve and a healthy majority serves without
+//!   it, the query runs on the partition's leader.
 //! - **Lists** with page tokens implement `rpc::pagination::PagedList` instead.
 //! - **Freshness.** A leader answers with every write that it has acknowledged. A follower may be some milliseconds
 //!   behind, so call `read_index::wait_for_acknowledged_writes` first if the caller must see its own writes.
@@ -175,7 +176,7 @@ impl QueryRouter {
     ) -> Result<Q::Response, Error> {
         assert!(
             self.partition_handlers.lock().contains_key(Q::NAME),
-            "QueryRouter::serve was not called for {}",
+            "QueryRouter::register was not called for {}",
             Q::NAME
         );
         let deadline = Instant::now() + timeout;
@@ -305,6 +306,7 @@ impl QueryRouter {
         let _running = handler.concurrency_permits.try_acquire().map_err(overloaded)?;
         let answer = (handler.run)(replica, query);
         match timeout_ms {
+            // A list ends its page early, so that the response arrives while the sender still waits.
             Some(ms) => crate::deadline::with_page_deadline(Duration::from_millis(ms.into()), answer).await,
             None => answer.await,
         }
@@ -312,6 +314,7 @@ impl QueryRouter {
 }
 
 async fn run_as_leader<Q: Query>(query: &Q, replica: &Replica) -> Result<Q::Response, Error> {
+    // A new leader must first apply the entries of earlier terms.
     replica.wait_until_leader_ready().await?;
     query.run(replica).await
 }

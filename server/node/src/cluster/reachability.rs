@@ -1,5 +1,5 @@
-//! Decides when a caller should stop waiting at this node, and try another one. That depends on whether this node is
-//! *fit* to serve: see [`Fitness`].
+//! Decides when a caller should stop waiting at this node, and try another one. That depends on the node's [`Fitness`]:
+//! it is *unfit* while it has a fault, for example of its disk, clock or network.
 
 use std::time::Duration;
 
@@ -65,8 +65,9 @@ impl Fitness {
         reason
     }
 
-    /// Fails a whole batch if this node is unfit and all items are unavailable. A client retries failed items at the
-    /// same node, but it retries a failed call at another one.
+    /// Fails a whole batch if this node is unfit and all items have failed with UNAVAILABLE. In `item_errors`, `None`
+    /// is an item that has succeeded. A client retries failed items at the same node, but it retries a failed call at
+    /// another one.
     pub fn fail_batch_if_unfit<'a>(
         &self,
         item_errors: impl Iterator<Item = Option<&'a pb::Status>>,

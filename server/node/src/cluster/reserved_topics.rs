@@ -146,6 +146,7 @@ impl Query for BusinessesWithRecordsQuery {
 
 fn businesses_with_records(replica: &Replica, namespace: &str) -> Result<BusinessBits, Error> {
     // Other calls use the cached result, so this read must not be cut short by its own caller's deadline.
+    // `small_read_local` is never interrupted.
     replica.small_read_local(|rows| {
         let mut businesses = 0;
         for (table, business) in [(PRODUCT, PRODUCTS), (SALE, SALES), (SHOP, SHOPS)] {

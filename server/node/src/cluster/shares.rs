@@ -23,8 +23,8 @@ impl ShareCoordination {
         action: impl FnOnce(&mut Coordinator) -> T,
     ) -> Option<T> {
         let mut coordinator = self.coordinator.lock();
-        // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse the ids of
-        // assignments.
+        // Read under the lock, so that the term never goes back. A second coordinator in a term would reuse the ids
+        // with which the first has assigned shares to partitions.
         let raft::Leadership { term, we_lead, .. } =
             partitions.first()?.raft_group().watch_leadership().borrow().clone();
         coordinator.take_if(|coordinator| coordinator.term() < term);
@@ -41,12 +41,13 @@ impl ShareCoordination {
     }
 }
 
-/// Returns the settings with one partition's even share of the limits, which applies until the partition stores a share
-/// that can move. The shares add up to the total, except that each is at least 1: a concurrency limit below the number
-/// of partitions is exceeded.
+/// Returns the settings with one partition's even share of the limits, which applies until the leader of partition 0
+/// assigns shares by demand. The shares add up to the total, except that each is at least 1: a concurrency limit below
+/// the number of partitions is exceeded.
 pub fn settings_with_even_share(settings: &TopicSettings, partition: u32, partition_count: u32) -> TopicSettings {
     let share = |total| divide_limit(total, partition.into(), partition_count.into());
     TopicSettings {
+        // In thousandths of a trigger per second.
         rate_milli_per_second: share(u64::from(settings.rate_per_second_total) * 1_000),
         concurrency_per_partition: u32::try_from(share(u64::from(settings.concurrency_total))).unwrap_or(u32::MAX),
         ..settings.clone()

@@ -113,7 +113,8 @@ impl Config {
             simulated_clock_lag: values.duration("clock.behind")?,
             canary_interval: Some(canary_interval).filter(|interval| !interval.is_zero()),
             alerts_namespace: alerts_namespace(values)?,
-            // A trigger counts as late from this time after its due time. If it is set, it is also the default target.
+            // A trigger counts as late this long after its due time. If the option is set, it is also the default
+            // lateness target of topics.
             late_bound: values.duration("late.bound")?,
             default_lateness_target: match values.is_default("late.bound") {
                 true => Duration::from_secs(300),

@@ -1,4 +1,4 @@
-//! The memory and the threads of the stores. Options that are not set are derived from the machine's size.
+//! The memory and the threads of the RocksDB stores. Options that are not set are derived from the machine's size.
 
 use std::path::Path;
 
@@ -58,8 +58,8 @@ impl StorageSizes {
     }
 }
 
-/// Returns the memory that this process may use: the machine's, or the lowest limit of its control groups or its data
-/// size.
+/// Returns the memory that this process may use: the lowest of the machine's memory, the limits of its control groups,
+/// and `RLIMIT_DATA`.
 pub fn process_memory_limit_bytes() -> Option<u64> {
     read_memory_limit(Path::new("/"))
 }

@@ -30,6 +30,8 @@ pub struct CertificateFiles {
 
 impl TlsConfig {
     pub(super) fn from_options(values: &OptionValues) -> Result<Option<TlsConfig>, Error> {
+        // The modes are "off", "on" (only TLS), "migrate" (TLS and plaintext) and "auto", which means "migrate" if a
+        // certificate is set, and "off" otherwise.
         let mode = values.text("tls.mode")?;
         let requires_client_certificates = values.text("tls.client_certificates")? == "required";
         let requires_api_key =

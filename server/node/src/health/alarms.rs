@@ -3,8 +3,9 @@
 //!
 //! The words before the colon identify an alarm in the log, so details that change belong after it.
 //!
-//! `has_partial_placement` means that the cluster has a replica count, so a node stores only some partitions. Otherwise
-//! every node should store all of them. A **survey** is the health reports of the nodes, by node id.
+//! `has_partial_placement` means that the cluster has a configured number of replicas per partition, so a node stores
+//! only some partitions. Otherwise every node should store all of them. `groups` has the status of each partition's
+//! Raft group, and `unreachable` has node ids.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,10 +49,11 @@ pub fn from_survey(node: &Node, survey: &Survey) -> Vec<String> {
     }
     let members = node.raft().members();
     let unreachable = unreachable_members(node, survey);
-    // A node that lacks partition 0 is not a member, and knows nothing about the others.
+    // A node that lacks partition 0 is not a member, and knows nothing about the other partitions.
     let has_partial_placement =
         node.cluster().layout.replicas_per_partition().is_some() && groups[0].health != raft::Health::NoReplica;
     alarms.extend(groups.iter().filter_map(|status| no_leader_alarm(status, &unreachable, has_partial_placement)));
+    // The shares of a topic's rate or concurrency limit can be stuck while a partition has no leader.
     alarms.extend(super::topic_limits::stalled_by_limits_alarm(node, &groups));
     if !has_partial_placement {
         alarms.extend(missing_replicas_alarm(&groups));

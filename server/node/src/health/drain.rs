@@ -2,7 +2,7 @@
 //! a node so that it can be stopped, and before a change of the partition's voters.
 //!
 //! An **objection** is the reason why such a request is rejected, as a text for the operator. A partition **stalls** if
-//! its remaining majority includes a replica that must catch up first. A **survey** has the health report of each node.
+//! its remaining majority includes a replica that must catch up first.
 
 use std::time::Duration;
 
@@ -73,7 +73,8 @@ pub async fn require_future_majority_caught_up(
     }
 }
 
-/// Returns the objection that remains when the replicas have had the time to keep up.
+/// Measures the replicas' progress until `objection` returns `None`, but only for as long as a replica that keeps up
+/// may need. Returns the objection that remains.
 async fn objection_after_catch_up(
     node: &Node,
     survey: &Survey,

@@ -1,16 +1,16 @@
 //! Detects when each alarm or warning starts and ends, from the list of current texts that each check produces.
 //!
-//! An **episode** is the time for which one alarm lasts. Its text may change meanwhile, so it is identified by its
-//! **subject**: "node 2 is silent for 4 s" and "node 2 is silent for 15 s" are the same alarm.
+//! An **episode** is the time for which one alarm lasts. Its text may change meanwhile, so it is identified by the
+//! stable words of that text: "node 2 is silent for 4 s" and "node 2 is silent for 15 s" are the same alarm.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// The texts that are present now, or were a moment ago.
 pub(super) struct EpisodeTracker {
-    /// How long a text must be present before it starts.
+    /// How long a text must be present before its episode starts.
     starts_after: Duration,
-    /// How long it must be absent before it ends. Shorter gaps are ignored.
+    /// How long a text must be absent before its episode ends. Shorter gaps are ignored.
     ends_after: Duration,
     by_subject: BTreeMap<String, Episode>,
 }

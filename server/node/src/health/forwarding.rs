@@ -55,12 +55,13 @@ pub(crate) async fn probe_client_port(node: Node, member: raft::Member, round: u
     };
 }
 
-/// Describes the node that responds at a member's client address, if that is certainly another node.
+/// Describes the node that responds at a member's client address, if that is certainly not this member.
 pub async fn describe_wrong_responder(node: &Node, member: &raft::Member) -> Option<String> {
     let failure = probe(node, member, PEER_SILENCE_MAX / 2).await.err()?;
     (failure.code() == Code::NotFound).then(|| failure.message().to_owned())
 }
 
+/// Asks the node at a member's client address for its identity. Fails with `NotFound` if it is not that member.
 async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<(), Status> {
     let identity = tokio::time::timeout(timeout, identify(node, member)).await;
     let identity = identity.map_err(|_| Status::deadline_exceeded("it does not respond"))??;
@@ -74,7 +75,6 @@ async fn probe(node: &Node, member: &raft::Member, timeout: Duration) -> Result<
 }
 
 async fn identify(node: &Node, member: &raft::Member) -> Result<NodeIdentity, Status> {
-    // A member's `endpoint` is the address of its client port.
     let channel = node.forwarder().channel(&member.client_endpoint)?;
     let answer = forward::send_once(channel, IDENTIFY_PATH, forward::mark_as_forwarded(Bytes::new())).await?;
     prost::Message::decode(answer)

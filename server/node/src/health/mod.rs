@@ -6,7 +6,8 @@
 //! - `forwarding` probes the client ports of the other nodes, and `replica_progress` measures their replicas' lag.
 //! - `open_parents` finds the parent triggers that cannot fire, because their list of children was never closed.
 //! - `manual_review` counts the gifts and orders that need manual review.
-//! - `watch` logs alarms, and raises an alert for one that lasts. `episodes` finds the start and the end of each alarm.
+//! - `watch` logs alarms, and notifies the operators of one that lasts. `episodes` finds the start and the end of each
+//!   alarm.
 
 pub mod alarms;
 pub mod drain;

@@ -1,4 +1,4 @@
-//! Warnings about where the replicas are: too few of them, too many in one zone, or none on a node.
+//! Warnings about where the replicas are: too few of them, too many in one availability zone, or none on a node.
 
 use std::collections::BTreeMap;
 

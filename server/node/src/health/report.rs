@@ -15,7 +15,8 @@ pub const SHORT_SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a survey waits for a node before a change is accepted or rejected.
 pub const LONG_SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// Reports share a connection with heartbeats, so they must stay small.
+/// The limit on a report's alarms, and on its snapshot copies. Reports share a connection with heartbeats, so they must
+/// stay small.
 const ALARMS_MAX: usize = 64;
 
 /// The report of each member, or the reason why there is none.
@@ -51,6 +52,7 @@ impl HealthReport {
         let drained = node.cluster().drained_nodes.contains(own_id);
         let mut alarms = alarms::local_alarms(node, &groups, &unreachable);
         alarms.truncate(ALARMS_MAX);
+        // The numbers that need manual review, by namespace.
         let gifts_in_review = node.cluster().warning_reports.lock().gifts_in_review.clone();
         let orders_in_review = node.cluster().warning_reports.lock().orders_in_review.clone();
         HealthReport {
@@ -136,6 +138,7 @@ pub fn learners(group: &raft::GroupStatus) -> Vec<u64> {
 /// report that knows them best.
 pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
     let mut groups = node.raft().group_statuses();
+    // `None` means that every node has every partition.
     if node.cluster().layout.replicas_per_partition().is_none() {
         return groups;
     }
@@ -159,7 +162,7 @@ pub fn group_statuses(node: &Node, survey: &Survey) -> Vec<raft::GroupStatus> {
     groups
 }
 
-/// Returns the entries that each replica lacks. Only a leader knows them.
+/// Returns the number of entries that each node's replica lacks. It is empty unless this node leads the group.
 pub fn entries_behind_by_node(group: &raft::GroupStatus) -> BTreeMap<u64, u64> {
     let replicas = group.replicas.iter().filter(|_| group.leadership.we_lead);
     replicas

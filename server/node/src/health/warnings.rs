@@ -55,8 +55,7 @@ pub(super) fn log_changes(changes: EpisodeChanges) {
     changes.ended.into_iter().for_each(|text| tracing::info!("a warning has ended: {text}"));
 }
 
-/// Returns the warnings about drained nodes, which an operator has told to avoid leadership. `survey` has the health
-/// reports of all nodes.
+/// Returns a warning for each node that an operator has drained.
 pub fn about_drained_nodes(survey: &Survey) -> Vec<String> {
     let drained = survey.iter().filter(|(_, report)| report.as_ref().is_ok_and(|report| report.drained));
     drained
@@ -143,7 +142,8 @@ pub async fn exchange_with_peers(node: Node) {
 fn own_report(node: &Node) -> WarningReport {
     WarningReport {
         api_keys_hash: node.config().api_keys_file.as_deref().and_then(hash_api_keys_file).unwrap_or_default(),
-        // A keyed hash of a constant identifies the key without revealing it.
+        // The commerce vault comes from `gift.key_file`. A keyed hash of a constant identifies the key without
+        // revealing it.
         gift_key_hash: node
             .commerce_vault()
             .map(|vault| vault.keyed_hash(&["comparison of nodes"], ""))

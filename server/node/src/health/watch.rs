@@ -1,4 +1,5 @@
-//! Logs the start and the end of each alarm, and raises an alert for one that lasts.
+//! Logs the start and the end of each alarm, a health problem that a node detects. An alarm that lasts also raises an
+//! *alert*: a message to the operators, sent as a trigger of the topic `operator.alert`.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

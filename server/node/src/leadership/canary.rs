@@ -4,7 +4,7 @@
 //! In every interval the leader schedules a canary for the near future. The canary takes the same path as any trigger:
 //! the wheel fires it, the dispatcher delivers it to a built-in session, and its outcome goes through the log. The
 //! *age* is the time since the newest completed canary was due. Other nodes learn it when they ask the leader for its
-//! clock.
+//! clock reading.
 //!
 //! Canaries do not accumulate: a partition reuses four ids in rotation, and their topic has the shortest retention.
 
@@ -39,7 +39,7 @@ const ID_COUNT: u64 = 4;
 const LEAD_TIME_MAX: Duration = Duration::from_secs(1);
 /// Increase this when [`settings`] changes.
 const SETTINGS_VERSION: u64 = 1;
-/// The delay before a retry.
+/// The delay before another attempt to store the topic's settings.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A canary is overdue after three intervals plus this time.
 const OVERDUE_SLACK: Duration = Duration::from_secs(5);
@@ -80,8 +80,8 @@ impl CanaryAge {
     /// Returns the time since the newest completed canary was due, or since the node started. `None` if canaries are
     /// off.
     ///
-    /// It uses the monotonic clock, because the partition's time may stand still. On a virtual clock it is at most the
-    /// real time since the clock last moved, because a jump of a day is not a fault.
+    /// It uses the monotonic clock, because the partition's time may stand still. A virtual clock moves only on
+    /// request, and a jump of a day is not a fault. There the age is at most the real time since the last jump.
     pub fn age(&self) -> Option<Duration> {
         self.interval?;
         let age = (millis(self.clock.monotonic_time()) - self.last_due_ms.load(Ordering::Relaxed)).max(0);
@@ -123,6 +123,7 @@ impl CanaryRunner<'_> {
             topic: TOPIC,
             in_flight_max: 2 * ID_COUNT as u32,
         };
+        // The command is empty, because a canary's completion changes nothing else.
         let handler = |_, _, _| succeed_with_command(Bytes::new());
         let complete = executor.serve(self.dispatcher.clone(), &handler, |result| self.record_result(result));
         tokio::join!(self.schedule_periodically(interval), complete);

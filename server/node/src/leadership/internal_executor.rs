@@ -100,8 +100,8 @@ pub(super) struct BuiltInExecutor {
 }
 
 impl BuiltInExecutor {
-    /// Runs `handler` for each delivery, and `on_verdict` for the dispatcher's response to each reported outcome.
-    /// Reopens the session whenever it ends.
+    /// Runs `handler` for each delivery, and `on_outcome_result` for the dispatcher's response to each reported
+    /// outcome. Reopens the session whenever it ends.
     pub async fn serve<F: Future<Output = WorkResult>>(
         self,
         mut dispatcher: watch::Receiver<Option<DispatcherHandle>>,
@@ -189,7 +189,7 @@ async fn run_delivery<F: Future<Output = WorkResult>>(
     ReportedOutcome { sequence: generation.number(), result, lease }
 }
 
-/// Logs a rejection, which is a bug: a domain accepts its own trigger even if nothing is left to do.
+/// Logs a rejection, which is a bug: a business accepts its own trigger even if nothing is left to do.
 fn log_if_rejected(partition: u32, namespace: &str, result: &OutcomeResult) {
     if let OutcomeVerdict::Refused(refusal) = &result.verdict {
         tracing::error!(partition, namespace, %refusal, "an internal trigger was rejected; it will be delivered again");

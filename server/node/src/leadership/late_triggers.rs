@@ -1,4 +1,5 @@
-//! Remembers the most recent late triggers of the partitions that this node has led.
+//! Remembers the most recent late triggers of the partitions that this node has led. A trigger counts as late if its
+//! delay exceeds the configuration option `late.bound`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 //! clocks.
 //!
 //! A wrong clock would fire triggers early, which cannot be undone. So time is **held** after a jump of this node's
-//! clock: the timestamps do not follow the jump until a majority of clocks confirms it.
+//! clock: the timestamps do not follow the jump until a majority of clocks confirms it. Meanwhile the current time is
+//! *uncertain*, and relative due times cannot be resolved.
 
 use leader::time_rules::{ClockSample, TimeRules};
 use parking_lot::Mutex;

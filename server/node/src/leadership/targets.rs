@@ -1,7 +1,8 @@
 //! Lateness targets: how late a topic's triggers may be delivered before alerts count them.
 //!
-//! Users set the target of a topic, and the built-in topics have their own. Any other topic has the default target
-//! while it waits for its executors. If the cluster itself delays it, the stricter option `late.bound` applies.
+//! Users set the target of a topic, and the built-in topics have their own. Any other topic has the default target if
+//! its triggers are late because they wait for executors. If the cluster itself delays them, the stricter configuration
+//! option `late.bound` applies.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -138,7 +138,7 @@ impl Node {
         &self.0.forwarder
     }
 
-    /// Returns the guard that checks the free space of the disk.
+    /// Returns the monitor of the disk's free space.
     pub fn disk(&self) -> &DiskSpaceMonitor {
         &self.0.parts.disk
     }
@@ -175,8 +175,8 @@ impl Node {
         &self.0.fitness
     }
 
-    /// Returns whether a write has waited for seconds. [`Fitness`] does not always show that, because a slow disk makes
-    /// a node unfit only if a healthy majority can serve without it.
+    /// Returns whether a write to the Raft log has waited for seconds. [`Fitness`] does not always show that, because a
+    /// slow disk makes a node unfit only if a healthy majority can serve without it.
     pub fn has_hung_disk(&self) -> bool {
         self.0.raft.log_write_latency() > PEER_SILENCE_MAX
     }

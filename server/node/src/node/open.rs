@@ -52,6 +52,7 @@ impl Node {
             disk,
             rounds: SharedRounds::start(raft.runtime()),
             late_triggers: LateTriggers::default(),
+            // The recent statistics of each topic, by minute.
             activity: ActivityHistory::new(clock.wall_time()),
             clock,
             payload_keyring,
@@ -74,7 +75,7 @@ impl Node {
             drained_nodes,
             // The leaders that an operator has chosen.
             leader_pins: LeaderPins::open(&config.data_dir, config.partition_count),
-            // The replica count and the zones.
+            // The number of replicas per partition, and the nodes' availability zones.
             layout: Layout::open(&config.data_dir),
             clock_offsets: Default::default(),
             warning_reports: Default::default(),

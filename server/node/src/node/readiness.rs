@@ -2,6 +2,7 @@
 //!
 //! A node is **ready** when it can serve every partition. It is **available** when load balancers should use it, which
 //! also requires that it is fit (its disk, clock and network work), not drained by an operator, and not shutting down.
+//! A node that started empty to enter a cluster is **joining** until it can serve, and no partition awaits it.
 
 use std::time::Duration;
 
@@ -55,7 +56,8 @@ impl Node {
     }
 
     /// While this node is joining, returns the partitions that may need it as a voter: those that have too few voters,
-    /// and those in which it votes but has no usable replica yet. Until there are none, no other node may be stopped.
+    /// and those in which it votes but has not received the data yet. Until there are none, no other node may be
+    /// stopped.
     pub fn partitions_awaiting_this_node(&self) -> Vec<u32> {
         if !self.lifecycle().is_joining() {
             return Vec::new();

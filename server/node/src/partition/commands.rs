@@ -55,7 +55,7 @@ impl Partition {
     }
 
     /// Like [`Self::commit_business_command`], for small commands that must succeed while the disk is nearly full, such
-    /// as an audit entry or the end of a session.
+    /// as an audit entry or a sign-out.
     pub async fn commit_even_if_disk_low<B: Business>(
         &self,
         namespace: &str,

@@ -24,8 +24,8 @@ impl Deref for Replica {
 }
 
 impl Partition {
-    /// Returns the replica on this node, if there is an open one. It may lack rows: see [`Replica::is_usable`]. To read
-    /// a partition wherever it is, use `Node::query_partition`.
+    /// Returns the replica on this node, if there is an open one. It may lack rows: see
+    /// [`Replica::is_member_with_data`]. To read a partition wherever it is, use `Node::query_partition`.
     pub fn local_replica(&self) -> Option<Replica> {
         self.0.raft_group.store().map(|_| Replica(self.clone()))
     }
@@ -41,7 +41,7 @@ impl Partition {
         self.replica_if_leader().or_else(|| self.local_replica()).ok_or_else(|| self.not_leader_error())
     }
 
-    /// Returns the replica on this node, if it is open and [usable](Replica::is_usable).
+    /// Returns the replica on this node, if it is open, has received its group's data, and is still in the group.
     pub fn usable_replica(&self) -> Option<Replica> {
         self.local_replica().filter(Replica::is_usable)
     }
@@ -51,8 +51,9 @@ impl Partition {
         self.0.published_state.namespaces().pending_trigger_count(namespace)
     }
 
-    /// Frees the memory of a replica whenever it is removed from this node, until dropped.
+    /// Frees the published state whenever a replica is removed from this node. Runs until the future is dropped.
     pub async fn free_memory_after_removal(self) {
+        // The count changes when a replica's state machine is opened or dropped.
         let mut state_machine_count = self.0.published_state.watch_state_machine_count();
         let mut leadership = self.0.raft_group.watch_leadership();
         loop {

@@ -233,8 +233,8 @@ impl Partition {
         has_elected_leader(self.0.node_id, &self.0.leadership.borrow()) && self.0.raft_group.has_live_leader()
     }
 
-    /// Returns whether this node can serve the partition: it has a leader, and partition 0 has a complete replica here.
-    /// A replica that has halted knows no leader.
+    /// Returns whether this node can serve the partition: it has a leader, and if it is partition 0, this node's
+    /// replica is a member that has received the group's data. A replica that has halted knows no leader.
     pub fn is_served(&self) -> bool {
         self.has_confirmed_leader() && (self.0.number != 0 || self.usable_replica().is_some())
     }

@@ -24,7 +24,7 @@ impl Partition {
         self.require_local_replica()?.read_local(read)
     }
 
-    /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::small_read_local`].
+    /// Like [`Self::read_linearizable`], for a few rows with known keys. See [`Replica::read_few_rows_local`].
     pub async fn small_read_linearizable<T>(
         &self,
         read: impl Fn(&dyn Read) -> Result<T, StoreError>,
@@ -85,8 +85,8 @@ impl Replica {
         Error::Internal(error.to_string())
     }
 
-    /// Returns this partition's part of a forecast over the time intervals of `grid`, the topics indexed by their local
-    /// ids, and the matching snapshot of the rows. Fails if the partition is not open on this node.
+    /// Returns this partition's part of a forecast over the time intervals of `grid`, the topics indexed by their ids
+    /// in this partition, and the matching snapshot of the rows. Fails if the partition is not open on this node.
     pub async fn forecast(
         &self,
         grid: ForecastGrid,

@@ -1,8 +1,9 @@
 //! Runs the tasks of a leader for each term in which this node leads the partition.
 //!
-//! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose the pauses that
-//! the partition missed while it had no leader. Then the proposer, the dispatcher, the canary and the internal executor
-//! run side by side. The internal executor runs the businesses' triggers that only change stored state.
+//! A term begins in this order: apply the entries of earlier terms, start the term's clock, and propose the pauses of
+//! topics and namespaces that the partition missed while it had no leader. Then the proposer, the dispatcher, the
+//! canary and the internal executor run side by side. The internal executor runs the businesses' triggers that only
+//! change stored state.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -182,6 +183,7 @@ impl Partition {
 
     /// Starts the clock of a term. `watermark` is the newest time in the log.
     async fn start_clock(&self, watermark: Timestamp) -> Arc<LeaderClock> {
+        // These are the partition's voters, and all other members that respond.
         let clock_nodes = self.nodes_whose_clocks_count();
         let clock = Arc::new(LeaderClock::new(self.0.number, self.0.clock.clone(), watermark, clock_nodes));
         for (node, sample) in self.0.clock_samples.lock().iter() {
@@ -257,7 +259,7 @@ impl Partition {
     }
 
     /// Waits briefly for a majority of the nodes' clocks to agree with this one. Until they do, the leader's clock is
-    /// *held*, and the term would start at the time of the previous term's end.
+    /// *held*: it ignores this node's wall clock, so the term would start at the time of the previous term's end.
     async fn wait_for_clock_agreement(&self, clock: &LeaderClock) {
         let deadline = tokio::time::Instant::now() + CLOCK_AGREEMENT_TIMEOUT;
         let mut now = clock.now();

@@ -19,7 +19,7 @@ pub fn trigger_to_proto(partition: &Partition, view: TriggerView) -> v1::Trigger
     // A dead letter that was dropped (discarded) has no content left.
     let dropped = view.state == TriggerStatus::DeadLettered && view.content.is_none();
     let content = view.content.unwrap_or_default();
-    // `content.progress` is the history of attempts. A snooze is a postponement by the handler.
+    // A snooze is a postponement by the handler.
     let (snoozes, expired_leases) =
         content.attempt_history.as_ref().map_or((0, 0), |progress| (progress.snoozes, progress.expired_leases));
     let mut unreadable = false;

@@ -78,6 +78,7 @@ impl raft::CallHandler for PeerRequestHandler {
                 protocol::QUOTA_USE
                     .receive_if_matches(request, |body| quotas.apply_peer_report(body, node.clock().monotonic_time()))
             })
+            // A pin is an operator's choice of a partition's leader.
             .or_else(|| {
                 protocol::LEADER_PINS
                     .receive_if_matches(request, |body| node.cluster().leader_pins.merge_from_peer(node.raft(), body))

@@ -50,8 +50,9 @@ pub(crate) async fn run(node: Node) {
     }
 }
 
-/// Finds the pauses that a partition of this leader has [missed](crate::leadership::proposer::FindMissedPauses). It
-/// waits for other nodes only if this node has just started or was cut off, or if its process was frozen.
+/// Returns a future with the commands for the pauses that a partition of this leader has
+/// [missed](crate::leadership::proposer::FindMissedPauses), or `None` if no check is needed. The future waits for other
+/// nodes only if this node has just started or was cut off, or after a *freeze*, in which its process was suspended.
 pub(crate) fn find_missed_pauses(
     node: &Node,
     partition: &Partition,

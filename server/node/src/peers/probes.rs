@@ -1,4 +1,5 @@
-//! Runs the rounds of probes from which [`raft::fitness`] decides which nodes are fit to serve.
+//! Probes the other nodes once in each interval, a *probe round*. From the results, [`raft::fitness`] decides which
+//! nodes are fit to serve.
 
 use std::time::Duration;
 
@@ -39,7 +40,6 @@ async fn run_rounds(node: Node, handler_runtime: Handle) {
             can_serve_in_minority: raft.not_all_members_vote_everywhere()
                 && raft.groups().iter().any(raft::Group::has_live_leader),
         });
-        // Candidacy is whether this node is fit to become a leader.
         raft.set_willingness_to_lead(node.fitness().monitor().willingness_to_lead());
         // To save work, a node that has nothing to report probes only in every second round.
         let skips_probes = node.fitness().monitor().skips_probes_this_round();

@@ -2,8 +2,10 @@
 //! replica has reached it.
 //!
 //! Lists read the replicas of the node that receives the call, and followers learn of commits up to 50 ms late. Without
-//! this wait, a caller could miss a record that it has just written. Partitions without a complete replica on this node
-//! are read on their leaders, which need no wait.
+//! this wait, a caller could miss a record that it has just written.
+//!
+//! Only *usable* replicas are read: those that are open, have received their group's data, and have not been removed.
+//! The other partitions are read on their leaders, which need no wait.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -50,6 +50,7 @@ impl From<Topic> for SettingsChange {
 
 impl From<Namespace> for SettingsChange {
     fn from(row: Namespace) -> SettingsChange {
+        // `Namespace` is an alias of the command `SetNamespace`.
         SettingsChange::Namespace(row)
     }
 }
@@ -97,6 +98,7 @@ impl SettingsChange {
     /// Asks the leader of a partition to propose the change. Use `is_applied` to learn the result.
     async fn send_to_leader(&self, node: &Node, partition: &Partition) {
         let mut change = self.clone();
+        // Each partition's copy of the settings has an equal part of the topic's concurrency and rate limits.
         if let SettingsChange::Topic(SetTopic { settings: Some(settings), .. }) = &mut change {
             *settings = crate::cluster::shares::settings_with_even_share(
                 settings,

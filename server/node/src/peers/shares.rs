@@ -1,7 +1,7 @@
 //! Carries the messages with which partitions lend each other their shares of a topic's limits: reports from the
 //! dispatchers to the leader of partition 0, and assignments back. [`scheduler::shares`] makes all decisions.
 //!
-//! The leader of partition 0 is the **coordinator**.
+//! The leader of partition 0 is the **coordinator**. An assignment is **confirmed** by a later report of its partition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

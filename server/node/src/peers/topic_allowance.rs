@@ -8,7 +8,7 @@
 //! Scheduling must not depend on other partitions. Without that leader each node grants names itself, and for a
 //! partition that does not respond, its last response is used.
 //!
-//! A **survey** asks every partition for the topics that a key's patterns match.
+//! A **topic survey** asks every partition for the topics that a key's patterns match.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ pub const ACTIVE_TOPICS_MAX: usize = 128;
 /// The same, including the topics that only retain ended triggers. They count against the namespace's limit too.
 pub const TOTAL_TOPICS_MAX: usize = 256;
 
-/// How long the names of a survey are accepted without a new one.
+/// How long a survey is reused for claims that name no new topic.
 const SURVEY_AGE_MAX: Duration = Duration::from_secs(5);
 const SURVEY_TIMEOUT: Duration = Duration::from_millis(500);
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(2);

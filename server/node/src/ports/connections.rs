@@ -2,8 +2,8 @@
 //!
 //! A connection is *anonymous*, and may be closed, until a request with an API key makes it *protected*.
 //!
-//! Anonymous connections share the memory of `limits.anonymous_budget`. It counts 8 KiB for each request in flight, its
-//! headers and body, and responses that the caller has not read.
+//! Anonymous connections share the memory of the option `limits.anonymous_budget`. It counts 8 KiB for each request in
+//! flight, its headers and body, and responses that the caller has not read.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -201,6 +201,7 @@ impl Port {
         }
     }
 
+    /// Closes an anonymous connection, and counts that as a hit of `limit`.
     fn evict(&self, table: &mut ConnectionTable, recency: u64, limit: PortLimit) {
         if let Some(connection) = table.anonymous.remove(&recency) {
             self.record_limit_hit(limit);

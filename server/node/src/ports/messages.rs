@@ -1,8 +1,9 @@
 //! Splits the body of a gRPC request into messages, and admits each one before any decoder sees it.
 //!
-//! A message counts against `limits.body_budget` in full as soon as its length prefix arrives. Otherwise two
-//! half-received messages could fill the budget, and neither could finish. A complete message is decompressed, and the
-//! lengths of its lists (repeated fields) are checked.
+//! The option `limits.body_budget` limits the memory of all request bodies, and each request's [`BodyMeter`] charges
+//! it. A message counts in full as soon as its length prefix arrives. Otherwise two half-received messages could fill
+//! the budget, and neither could finish. A complete message is decompressed, and the lengths of its lists (repeated
+//! fields) are checked.
 
 use std::io::{self, Read};
 

@@ -102,9 +102,9 @@ struct MeterState {
     body_bytes: usize,
     /// The bytes of the [`BodyBudget`] that the body and its decoded form hold.
     budgeted_bytes: usize,
-    /// The same for an anonymous caller on an anonymous connection.
+    /// The charge against `limits.anonymous_budget`, which an anonymous caller on an anonymous connection uses instead.
     anonymous_charge: Option<MemoryCharge>,
-    /// The memory of the earlier messages of a stream that are [`MessageBudgetCharge`].
+    /// The memory of a stream's earlier messages, each of which a [`MessageBudgetCharge`] keeps counted.
     retained_bytes: usize,
     /// The task that waits for `retained_bytes` to fall.
     reader_waker: Option<Waker>,

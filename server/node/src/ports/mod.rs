@@ -5,7 +5,7 @@
 //!
 //! - `connections`: the connections of one port, and which of them is closed when the port is full.
 //! - `stream`: the socket of one connection, with limits for callers that send nothing or do not read.
-//! - `meter`: the memory of one request body, and the budget of all of them.
+//! - `meter`: counts the memory of one request body against the budget of all of them.
 //! - `messages`: the messages of a gRPC request, each checked before it is decoded.
 //! - `request`: a request body that reports to its meter.
 //! - `peers`: the same limits on the peer port.
@@ -39,7 +39,7 @@ use meter::BodyBudget;
 
 /// The automatic limit of the client port, if the limit of open files allows it.
 const CLIENT_CONNECTIONS_DEFAULT: usize = 16_384;
-/// Anonymous connections of the peer port. Nodes leave this state within one round trip.
+/// The limit on anonymous connections of the peer port. A node's connection is anonymous for at most one round trip.
 const PEER_HANDSHAKES_MAX: usize = 128;
 
 /// How far the node trusts the caller of a request.

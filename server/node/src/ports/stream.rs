@@ -23,7 +23,8 @@ pub struct GuardedStream {
     slot: ConnectionSlot,
     first_bytes: Option<FirstBytes>,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// Set while an anonymous caller does not read. The node then reads no further requests from it.
+    /// The memory of the write buffers, charged while an anonymous caller does not read. The node then reads no further
+    /// requests from it.
     blocked_write_charge: Option<MemoryCharge>,
     reader_waker: Option<Waker>,
 }

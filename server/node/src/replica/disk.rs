@@ -15,7 +15,7 @@ pub struct DiskSpaceMonitor {
 }
 
 impl DiskSpaceMonitor {
-    /// Creates a guard that accepts writes until the first measurement.
+    /// Creates a monitor that accepts writes until the first measurement.
     pub fn new(min_bytes: u64) -> DiskSpaceMonitor {
         DiskSpaceMonitor { free_bytes: Arc::new(AtomicU64::new(u64::MAX)), min_bytes }
     }

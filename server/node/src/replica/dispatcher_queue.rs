@@ -3,7 +3,8 @@
 use leader::due_times::AppliedEntry;
 use tokio::sync::{mpsc, watch};
 
-/// The number of entries and effects that may wait for the dispatcher's next wake-up.
+/// The number of entries and *effects*, the changes that apply reports for an entry, that may wait for the dispatcher's
+/// next wake-up.
 const QUEUED_WITHOUT_WAKE_MAX: usize = 1_024;
 
 /// The end of the queue that publishes applied entries.

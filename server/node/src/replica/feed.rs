@@ -138,6 +138,8 @@ impl PublishedState {
         let mut state = self.lock();
         state.is_applying = false;
         let mut released_lanes = Vec::new();
+        // A `Topic` includes the marks of its lanes. `LaneChanged` reports a change of those, or of its settings or
+        // share.
         let changes_topics = topics.len() != state.topics.len()
             || applied
                 .iter()

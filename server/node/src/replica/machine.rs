@@ -109,6 +109,7 @@ impl raft::StateMachine for PartitionMachine {
 
     fn on_store_opened(&mut self, store: &raft::Store) -> Result<(), Halt> {
         self.unpublished.clear();
+        // The index is 0, because no entry caused the halt.
         let halt = |error: StoreError| Halt { index: 0, reason: error.to_string() };
         self.machine.reload_from_store(&StoreReadAdapter(store)).map_err(halt)?;
         self.published_state.reload(store, &self.machine).map_err(halt)

@@ -4,9 +4,8 @@
 //! Every operation takes `names`: strings that identify the purpose and the record, such as `["payload", namespace]`.
 //!
 //! Encryption is XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha) with a random 24-byte nonce, so that no nonce counter is
-//! needed. The names are the associated data, so that a secret cannot be moved to another record. Hashes and signed
-//! tokens are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key in the
-//! file.
+//! needed. The names are the associated data, so that a secret cannot be moved to another record. Hashes and signatures
+//! are HMAC-SHA-256 (RFC 2104), truncated to 16 bytes. Each use has its own key, derived from the key in the file.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -123,7 +122,7 @@ impl Vault {
         Bytes::copy_from_slice(&mac[..HASH_BYTES])
     }
 
-    /// Returns a token for these names that only this cluster can generate.
+    /// Returns a signature of these names that only this cluster can generate.
     pub fn signature_of(&self, names: &[&str]) -> String {
         hex::encode(&mac(&self.0.token_mac, &[&join_names(names)])[..HASH_BYTES])
     }

@@ -83,7 +83,7 @@ const ALIASES: &[(&str, &str)] = &[
 pub struct ResolvedTime {
     /// A time before 1970 becomes the start of 1970.
     pub timestamp: Timestamp,
-    /// The local time, written in full. A lunar date has been converted to the Gregorian calendar.
+    /// The local date and time, as in `2027-02-14T00:00:00`. A lunar date has been converted to the Gregorian calendar.
     pub date_time: String,
     /// The canonical name of the zone.
     pub zone: String,

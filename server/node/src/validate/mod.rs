@@ -1,5 +1,7 @@
 //! Validates the fields of requests: names, sizes, labels and ranges. It does no I/O. Each error names the field's
 //! path.
+//!
+//! `expectation` has the typed form of a broken rule, for pages that explain it in their own words.
 
 mod expectation;
 
@@ -159,14 +161,13 @@ impl Violations {
         self.check_count(field, key.len(), 0..=SHARD_KEY_BYTES_MAX, RangeUnit::Bytes);
     }
 
-    /// Checks the length of a single-line name, and returns the normalized form that is stored. Returns an empty string
-    /// if it is invalid.
+    /// Checks the length of a single-line text, such as a name, and returns the normalized form that is stored. Returns
+    /// an empty string if it is invalid.
     pub fn check_and_normalize_name(&mut self, field: &str, given: &str, chars: RangeInclusive<usize>) -> String {
         self.check_and_normalize(field, given, chars, input::text::normalize_single_line)
     }
 
-    /// Does the same as [`check_and_normalize_name`](Self::check_and_normalize_name) for a text that may have several
-    /// lines.
+    /// Like [`Self::check_and_normalize_single_line`], for a text that may have several lines.
     pub fn check_and_normalize_multiline(&mut self, field: &str, given: &str, chars_max: usize) -> String {
         self.check_and_normalize(field, given, 0..=chars_max, input::text::normalize_multiline)
     }

@@ -43,6 +43,7 @@ impl Error {
             Error::ClockHeld { .. } | Error::MembershipBusy { .. } => (RetryHorizon::Indefinitely, ms(1_000)),
             Error::DiskLow { .. } => (RetryHorizon::Indefinitely, ms(5_000)),
             Error::BusinessRefused { refusal, .. } => match refusal.reason() {
+                // The command's triggers did not fit into its log entry or the partition.
                 domain::Reason::NoRoomForTriggers => (RetryHorizon::ForSeconds, ms(50)),
                 domain::Reason::TerminalLocked => (RetryHorizon::Indefinitely, ms(refusal.lock_remaining_ms)),
                 _ => return None,

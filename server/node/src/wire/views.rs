@@ -26,6 +26,7 @@ pub fn receipt_to_proto(partition: u32, receipt: &Receipt) -> v1::Receipt {
         executor: receipt.executor.clone(),
         attempt: receipt.attempt,
         token: receipt.token.map(fencing_token_to_proto),
+        // An abort records attempt 0 only if the work was certainly never delivered.
         execution: match (receipt.outcome, receipt.attempt) {
             (TriggerStatus::Aborted, 0) => v1::Execution::NeverDelivered,
             (TriggerStatus::Aborted, _) => v1::Execution::MayHaveRun,
@@ -40,7 +41,8 @@ pub fn child_counts_to_proto(counts: ChildCounts) -> v1::ChildCounts {
     v1::ChildCounts { closed, total: counts.total(), pending, completed, failed, cancelled }
 }
 
-/// Converts the result of a dependency. It does not decrypt the output.
+/// Converts the result of a dependency. It does not decrypt the output. `output_omitted` means that the output would
+/// have exceeded the dependent trigger's size limit.
 pub fn dependency_to_proto(dependency: Dependency) -> v1::Dependency {
     let state = dependency.outcome().map(trigger_state_to_proto).unwrap_or_default() as i32;
     let Dependency { id, output, output_omitted, .. } = dependency;

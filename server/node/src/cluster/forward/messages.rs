@@ -49,7 +49,8 @@ pub struct ForwardedReply {
     /// A later reply continues `response`.
     #[prost(bool, tag = "4")]
     pub has_more: bool,
-    /// The receiver starts no call after the call `id`. It still answers the earlier ones, and then ends the stream.
+    /// The node that sends this reply starts no call after the call `id`. It still answers the earlier ones, and then
+    /// ends the stream.
     #[prost(bool, tag = "5")]
     pub is_closing: bool,
 }

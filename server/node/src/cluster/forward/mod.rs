@@ -157,6 +157,7 @@ pub(crate) fn mark_as_forwarded<T>(message: T) -> Request<T> {
 /// Converts the failure of a forwarded call. After a connection error the outcome is unknown, because the request may
 /// or may not have arrived. The caller then retries with the same ids.
 pub fn error_from_status(status: Status) -> Error {
+    // A status with one of Bosingak's error reasons is the other node's response, not a connection error.
     if crate::wire::status::reason_of(&status).is_some() {
         return Error::Remote(Box::new(status));
     }

@@ -175,7 +175,7 @@ pub struct NamespaceQuotaUse {
 pub struct ShareReportBatch {
     #[prost(message, repeated, tag = "1")]
     pub reports: Vec<shares::ShareReport>,
-    /// The term of partition 0 that the sender knows. It does not repeat the reports in that term.
+    /// The newest term of partition 0 that the sender knows. The sender does not repeat these reports within that term.
     #[prost(uint64, tag = "2")]
     pub term: u64,
 }

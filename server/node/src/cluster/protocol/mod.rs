@@ -24,6 +24,7 @@ pub(crate) const GET_APPLIED_INDEXES: Opcode<(), AppliedIndexes> = opcode(b'a');
 /// The one exception to the closed list: this probe must measure the connection of the heartbeats.
 pub(crate) const FITNESS_PROBE: Opcode<fitness::Report, fitness::Report> = opcode(b'f');
 pub const GET_HEALTH: Opcode<(), HealthReport> = opcode(b's');
+/// Requests the options from which the initial members calculate the first placement of replicas.
 pub const GET_BOOTSTRAP_OPTIONS: Opcode<(), BootstrapOptions> = opcode(b'F');
 /// Asks a leader to propose the settings of a topic.
 pub(crate) const SET_TOPIC: Opcode<PartitionCommand<SetTopic>, ()> = opcode(b't');
@@ -31,6 +32,7 @@ pub(crate) const SET_NAMESPACE: Opcode<PartitionCommand<SetNamespace>, ()> = opc
 pub(crate) const QUOTA_USE: Opcode<QuotaReport, ()> = opcode(b'q');
 /// Sends the pins: the leaders that operators have chosen for partitions.
 pub(crate) const LEADER_PINS: Opcode<PinTable, ()> = opcode(b'p');
+/// Sends the number of replicas that each partition should have.
 pub(crate) const REPLICA_COUNT: Opcode<ReplicationFactor, ()> = opcode(b'R');
 /// Reports on shares of limits, for the leader of partition 0.
 pub(crate) const SHARE_REPORTS: Opcode<ShareReportBatch, ()> = opcode(b'w');

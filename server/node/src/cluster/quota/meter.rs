@@ -15,7 +15,7 @@ pub(super) struct QuotaMeter {
     reserved_triggers: u64,
     /// The rate of the token bucket. A change of rate refills the bucket, so an excess under the old rate is forgotten.
     rate: u32,
-    /// At most the tokens of one second. Negative after an excess.
+    /// One token admits one trigger. The bucket holds at most those of one second, and is negative after an excess.
     tokens: f64,
     filled_at: Duration,
     /// The tokens taken on this node since the last report.
@@ -31,7 +31,7 @@ impl QuotaMeter {
         self.reserved_triggers
     }
 
-    /// Counts the triggers of a call as reserved until [`Self::release`], because they are not stored yet.
+    /// Counts the triggers of a call as reserved until [`Self::release_reservation`], because they are not stored yet.
     pub fn reserve(&mut self, count: u64) {
         self.reserved_triggers += count;
     }
@@ -65,7 +65,7 @@ impl QuotaMeter {
         self.spend(count);
     }
 
-    /// Ends a report period. Returns the rate, and the tokens that this node took in the period.
+    /// Ends a report period. Returns the rate limit, and the tokens that this node took in the period.
     pub fn end_period(&mut self) -> (u32, u64) {
         self.earlier_period_tokens.rotate_right(1);
         self.earlier_period_tokens[0] = std::mem::take(&mut self.current_period_tokens);

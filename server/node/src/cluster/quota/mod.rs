@@ -1,8 +1,8 @@
 //! Quotas of namespaces: how many triggers may be pending, and how many may be scheduled per second.
 //!
 //! A leader checks both before it proposes. It first reserves a call's triggers, and then checks that they fit beside
-//! the pending triggers of all partitions and the reservations of all nodes, which `pending` counts. For the rate,
-//! every node keeps a token bucket for the whole cluster and reports its use to the other nodes.
+//! the pending triggers of all partitions and the reservations of all nodes, which the module `pending` counts. For the
+//! rate, every node keeps a token bucket for the whole cluster (in `meter`) and reports its use to the other nodes.
 //!
 //! ```text
 //! pending_max = 100, and 90 triggers are pending:
@@ -128,6 +128,7 @@ impl QuotaCheck<'_> {
         schedules_max: u64,
         count_new: &(impl Fn(&dyn Read) -> Result<u64, StoreError> + Sync),
     ) -> Result<QuotaReservation, Error> {
+        // Both are limits, and 0 means unlimited.
         if self.settings.pending_max == 0 && self.settings.schedules_per_second == 0 {
             return Ok(QuotaReservation::default());
         }
@@ -161,6 +162,7 @@ impl QuotaCheck<'_> {
                     continue;
                 }
             };
+            // `PendingOrInFlight`: the limit is exceeded only if the other calls in flight succeed.
             let may_wait = matches!(exceeded, ExceededQuota::PendingOrInFlight { .. }) && Instant::now() < deadline;
             // Count again after a rejection: this may be a retry, and its first attempt may have filled the quota.
             let recounted = if may_wait {
@@ -239,7 +241,8 @@ impl QuotaCheck<'_> {
         }
     }
 
-    /// Returns counts that are recent enough to decide about the reservations at `since`, and `count` more triggers.
+    /// Returns counts that are recent enough to admit or reject the reservations that existed at `since`, plus `count`
+    /// more triggers.
     async fn recent_counts(
         &self,
         usage: &NamespaceUsage,

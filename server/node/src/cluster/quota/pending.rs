@@ -34,7 +34,7 @@ const NEAR_LIMIT_HEADROOM: u64 = 20_000;
 const COUNTS_AGE_MAX: Duration = Duration::from_millis(500);
 /// Counts are reused for as long as a namespace that grows by this many triggers per millisecond stays in its quota.
 const ASSUMED_GROWTH_PER_MS: u64 = 200;
-/// The shortest time between two rounds of queries. A call that needs new counts waits for it.
+/// The shortest time between two recounts of all partitions. A call that needs new counts waits for it.
 const RECOUNT_INTERVAL_MIN: Duration = Duration::from_millis(1);
 const QUERY_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -88,7 +88,7 @@ impl NodeQuery for PendingQuotaUsageQuery {
     }
 }
 
-/// The counts of one namespace in each partition, from one round of queries.
+/// The counts of one namespace in each partition, from one recount.
 pub(super) struct PendingCounts {
     started_at: Instant,
     by_partition: Vec<PartitionCount>,

@@ -1,10 +1,11 @@
-//! The recent work of each topic, in the partitions that this node has led. It is kept only in memory.
+//! The recent work of each topic, in the partitions that this node has led. It is kept only in memory. In this file, a
+//! *minute* is a topic's counters and most frequent errors for one minute.
 //!
 //! Each dispatcher keeps a topic's counters for each minute, and hands them over on request and at the end of its term.
 //! The sum over all nodes therefore does not depend on changes of leaders.
 //!
-//! A topic's **reference minutes** are the few minutes that show its speed and its latest outcomes. They are kept
-//! beyond the retention, so the speed of a topic that runs once a night is still known the next night.
+//! A topic's **reference minutes** are the few minutes that show the speed of its executors and its latest outcomes.
+//! They are kept beyond [`RETENTION`], so the speed of a topic that runs once a night is still known the next night.
 
 mod summary;
 #[cfg(test)]

@@ -24,7 +24,7 @@ const RUN_TIME_ATTEMPTS: u64 = 1_000;
 const SATURATED_MINUTES: usize = 5;
 /// With fewer attempts, the saturated minutes do not show the top speed.
 const SATURATED_ATTEMPTS_MIN: u64 = 8;
-/// The number of the busiest minutes that are kept beyond the retention; see [`reference_minute_starts`].
+/// The number of the busiest minutes among the [reference minutes](reference_minute_starts).
 const BUSIEST_MINUTES: usize = 3;
 /// Shorter run times consist mostly of round trips, so a change in them does not show slower handlers.
 const SIGNIFICANT_RUN_MS_MIN: f64 = 100.0;
@@ -162,8 +162,8 @@ fn has_begun_to_fail(minutes: &[MinuteActivity]) -> bool {
     failures_since_success >= (earlier_failures + ATTEMPTS_TO_SUPERSEDE) * FAILURES_PER_TRIGGER
 }
 
-/// Returns the start times of the reference minutes, which are kept beyond the retention: the busiest ones, the latest
-/// saturated ones, and those of the latest outcomes.
+/// Returns the start times of the reference minutes, which are kept even after [`super::RETENTION`]: the busiest ones,
+/// the latest saturated ones, and those of the latest outcomes.
 pub(super) fn reference_minute_starts(minutes: &[MinuteActivity]) -> BTreeSet<u64> {
     let mut latest: Vec<&MinuteActivity> =
         latest_period(minutes, SPEED_PERIOD_MS).iter().rev().filter(|minute| minute.timed_attempts > 0).collect();

@@ -13,7 +13,8 @@ use tokio::sync::oneshot;
 
 use super::{DispatchContext, DispatchEvent, DispatchLoop, Outbox, SessionMessage, StoreReadAdapter, canary};
 
-/// A call without a stream that waits for the results of its outcomes, or of its abort.
+/// A call without a stream that waits for the results of its outcomes, or of an abort, which stops a trigger even if it
+/// has fired.
 pub(super) struct PendingCall {
     /// False for an abort, which the metrics of outcomes do not count.
     is_outcome_report: bool,
@@ -66,6 +67,7 @@ impl DispatchLoop {
             DispatchEvent::PollerSeen(name, activity) => self.pollers.record_activity(Instant::now(), name, activity),
             DispatchEvent::AwaitWorkAvailabilityChange(waiter, workers) => self.add_waiter(waiter, workers),
             DispatchEvent::ReportOutcomes(session, executor, outcomes) => {
+                // The leader's internal executor has the name of its topic.
                 if *executor == *domain::triggers::INTERNAL_TOPIC {
                     self.withdraw_payments(&outcomes)?;
                 }
@@ -131,7 +133,8 @@ impl DispatchLoop {
         Ok(())
     }
 
-    /// Records whether the handlers of these leases have started.
+    /// Records whether the handlers of these leases have started. Time before the start does not count towards the
+    /// topic's maximum run time.
     fn record_handler_state(&mut self, now: Now, leases: &[ExecutorLeaseRef], not_started: bool) {
         if not_started {
             self.driver.dispatcher.restart_max_run_time(now, leases);
@@ -149,6 +152,8 @@ impl DispatchLoop {
         can_wait: bool,
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     ) -> Result<(), StoreError> {
+        // A concurrency limit still counts leases of an earlier leader that no executor has presented. These outcomes
+        // may be theirs, so adopt those leases first.
         if self.driver.dispatcher.counts_unreported_inherited_leases() {
             let rows = self.store()?.snapshot();
             self.driver.adopt_reported_leases(now, &executor, &outcomes, &StoreReadAdapter(&rows))?;
@@ -191,8 +196,8 @@ impl DispatchLoop {
         Ok(())
     }
 
-    /// Handles the internal triggers that end an order's time to pay: withdraws the order's payment, if no executor has
-    /// received it.
+    /// Handles the internal triggers that end an order's time to pay: ends the trigger that would capture the order's
+    /// payment, if no executor has ever received it.
     fn withdraw_payments(&mut self, outcomes: &[ReportedOutcome]) -> Result<(), StoreError> {
         let snapshot = self.store()?.snapshot();
         let rows = StoreReadAdapter(&snapshot);

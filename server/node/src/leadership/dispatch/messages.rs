@@ -43,7 +43,7 @@ pub enum SessionMessage {
 
 /// A message from a session or a call to the dispatcher.
 pub enum DispatchEvent {
-    /// Opens a session for an executor.
+    /// Opens a session for an executor. `Hello` is its request, and `outbound` queues the [`SessionMessage`]s to it.
     OpenSession { hello: Hello, outbound: Outbox, reply: oneshot::Sender<Welcome> },
     /// The session can accept this many more deliveries.
     Credit(SessionId, u32),
@@ -99,7 +99,7 @@ pub enum DispatchEvent {
         /// Receives the decision on each outcome, in any order.
         reply: oneshot::Sender<Vec<OutcomeResult>>,
     },
-    /// A caller aborts a trigger.
+    /// A caller aborts a trigger: it cancels it, even if it has already fired.
     Abort {
         command: Abort,
         /// The trigger's generation as the caller read it.

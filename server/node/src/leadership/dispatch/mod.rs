@@ -87,6 +87,7 @@ pub struct DispatchContext {
     pub late_bound: Duration,
     pub default_lateness_target: Duration,
     pub late_triggers: LateTriggers,
+    /// The recent figures of each topic, minute by minute.
     pub activity: ActivityHistory,
     /// Decrypts the payloads of deliveries.
     pub keyring: Keyring,
@@ -105,6 +106,7 @@ struct DispatchLoop {
     outboxes: HashMap<SessionId, Outbox>,
     /// The session that completes canaries. The metrics of other triggers leave it out.
     canary_session: Option<SessionId>,
+    /// Calls without a stream that wait for the dispatcher's response, by call number.
     calls_awaiting_results: HashMap<u64, events::PendingCall>,
     last_call_number: u64,
     /// Whether the latest reported success may [wait](leader::rounds) for the node's next entry. The next proposal
@@ -117,16 +119,16 @@ struct DispatchLoop {
     applied_index: u64,
     pollers: Pollers,
     readiness_waiters: Vec<waiters::PendingWaiter>,
-    /// Polls that ask for work. They are served after the streams.
+    /// Polls that ask for work, each with its request to open a session. They are served after the streams.
     work_requests: Vec<(Hello, oneshot::Sender<TakenWork>)>,
     /// The number of calls that have renewed a lease without a stream.
     unary_renewal_count: u64,
-    /// On a virtual clock: lanes that were held back at their last poll, and until when that is certain. They wait for
-    /// the grace period, in which executors report their leases to a new leader.
+    /// Only on a virtual clock: the lanes that the dispatcher last found held back by the grace period, each with the
+    /// time until which it certainly stays so. In that period, executors report their leases to a new leader.
     lanes_in_grace: HashMap<LaneId, Uptime>,
     /// Status requests. They are answered after dispatching, so that causes and timers are current.
     status_requests: Vec<oneshot::Sender<DispatchStatus>>,
-    /// Requests for reports on shares, each with whether it wants all of them.
+    /// Requests for reports on this partition's shares of topic limits. True asks for all, false for changed ones.
     share_requests: Vec<(bool, oneshot::Sender<ShareReports>)>,
 }
 

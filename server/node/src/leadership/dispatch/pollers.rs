@@ -10,9 +10,11 @@ use scheduler::lane::{LaneId, Position};
 
 use crate::leadership::activity::BACKLOG_SAMPLE_INTERVAL_MS;
 
-/// A worker counts as connected for this long after its last poll or renewal, also while a virtual clock stands still.
+/// A worker counts as connected for this long after its last poll or lease renewal. This is real time, which passes
+/// even while a virtual clock stands still.
 const CONNECTED_FOR: Duration = Duration::from_secs(5);
-/// A topic counts as served for this long after its last poll or renewal, because workers may pause between polls.
+/// A topic counts as *served*, that is, as having an executor, for this long after its last poll or renewal, because
+/// workers may pause between polls.
 const SERVED_FOR: Duration = Duration::from_secs(600);
 /// The number of served topics that are remembered. Further ones count only while their worker is connected.
 const SERVED_TOPICS_MAX: usize = 4_096;
@@ -20,7 +22,7 @@ const SERVED_TOPICS_MAX: usize = 4_096;
 const POLLERS_MAX: usize = 1_024;
 /// The number of topics that are remembered for each worker. One poll may name as many.
 const TOPICS_MAX: usize = 64;
-/// Deliveries that have ended are dropped when the table has doubled, and has at least this many entries.
+/// Deliveries that have ended are dropped from `worker_by_row` when it has doubled, and has at least this many entries.
 const PRUNE_LEN_MIN: usize = 1_024;
 /// The session of every polling worker in a status. The dispatcher numbers its own from 1.
 const POLLER_SESSION: SessionId = SessionId(0);
@@ -180,7 +182,8 @@ impl Pollers {
         self.last_poll_by_topic.keys().cloned().collect()
     }
 
-    /// Returns the handlers of the workers that may have run a topic's work since the last sample of its activity.
+    /// Returns the number of handlers of the workers that have polled a topic within one sampling interval of its
+    /// backlog. They may have run its work since the last sample.
     pub fn handler_count(&self, topic: &Topic) -> u32 {
         let workers = self.workers.iter().filter(|(name, _)| name.namespace == topic.namespace);
         let polls = workers.filter_map(|(_, poller)| poller.topics.get(&topic.name));

@@ -1,4 +1,5 @@
-//! The dispatcher's report on its state, for status calls, metrics and the virtual clock.
+//! The dispatcher's report on its state, for status calls, metrics and the virtual clock of test servers. `pollers`
+//! tracks the executors that poll for work instead of holding a stream.
 //!
 //! In the *grace period* at the start of a term, a new leader waits for executors to report their leases.
 
@@ -74,8 +75,8 @@ impl DispatchLoop {
         }
     }
 
-    /// Answers the requests for reports on shares. A request for `all` reports is answered at once. Any other waits
-    /// until a report has changed.
+    /// Answers the requests for reports on the topics' shares. A request for all reports is answered at once. Any other
+    /// waits until a report has changed.
     pub(super) fn report_shares(&mut self) {
         let dispatcher = &mut self.driver.dispatcher;
         for (all, reply) in std::mem::take(&mut self.share_requests) {
@@ -94,7 +95,8 @@ impl DispatchLoop {
     pub(super) fn answer_activity(&mut self, request: ActivityRequest) {
         let dispatcher = &mut self.driver.dispatcher;
         match request {
-            // The caller adds the per-minute figures to the history, so that this thread does not wait for its lock.
+            // The caller adds the per-minute figures to the activity history, so that this thread does not wait for the
+            // history's lock.
             ActivityRequest::TakeActivity(reply) => {
                 let mut activity = dispatcher.take_activity();
                 for (topic, minutes) in &mut activity {

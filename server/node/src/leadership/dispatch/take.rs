@@ -10,7 +10,8 @@ use super::inputs::PendingProposals;
 use super::{DispatchEvent, DispatchLoop, DispatcherHandle, PollerActivity, PollerName};
 use crate::replica::machine::StoreReadAdapter;
 
-/// The work that a poll has taken. Unless it is confirmed, dropping it returns the work without using an attempt.
+/// The work that a poll has taken. Unless [`TakenWork::keep_leases`] is called, dropping it returns the work to the
+/// dispatcher without using an attempt.
 pub struct TakenWork {
     pub partition: u32,
     pub deliveries: Vec<Delivery>,
@@ -58,7 +59,8 @@ impl DispatchLoop {
         let mut work =
             TakenWork { partition: self.context.partition, deliveries: Vec::new(), session, return_to: None };
         self.dispatch(decisions, Some(&mut work))?;
-        // Note the lanes that a new leader's grace period holds back. The dispatcher forgets them when the poll ends.
+        // Note the lanes that a new leader holds back in its grace period, while it waits for executors to report their
+        // leases. The dispatcher forgets them when the poll ends.
         self.remember_lanes_in_grace();
         self.driver.dispatcher.close_session(session);
         self.pollers.record_deliveries(&name, &work.deliveries, |lane, position| {

@@ -12,7 +12,8 @@ use crate::security::payload_keys::Keyring;
 
 /// The executor name in the receipts of such dead letters.
 const EXECUTOR: &str = "bosingakd";
-/// The dispatcher answers each reported outcome to its origin. Calls are numbered from 1, so these answers go nowhere.
+/// The dispatcher replies to the session or call that reported an outcome. Calls are numbered from 1, so the replies to
+/// call 0 go nowhere.
 const NO_CALLER: OutcomeSender = OutcomeSender::Call(0);
 /// The number of the field `payload` of a [`Trigger`].
 const PAYLOAD_FIELD: u32 = 2;

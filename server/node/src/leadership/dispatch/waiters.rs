@@ -26,9 +26,9 @@ const YIELD_FOR: Delay = Delay::from_millis(20);
 pub struct ReadinessWaiter {
     pub namespace: Arc<str>,
     pub topics: Vec<Arc<str>>,
-    /// The readiness that the sender knows. The reply is the first one that differs.
+    /// The readiness that the requesting node knows. The reply is the first one that differs.
     pub known_readiness: Option<Readiness>,
-    /// The polls for these topics, if the sender is this node.
+    /// The polls for these topics, if the requesting node is this node.
     pub polls: Option<Arc<WaitingPolls>>,
     pub reply: oneshot::Sender<Readiness>,
 }
@@ -67,8 +67,8 @@ impl DispatchLoop {
         self.readiness_waiters.sort_by_key(|pending| pending.waiter.polls.is_none());
     }
 
-    /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns the time of the next
-    /// change that no event causes.
+    /// Replies to the waiters whose readiness has changed, and drops the cancelled ones. Returns when to call this
+    /// again, because a readiness may change, or a yield end, merely as time passes.
     pub(super) fn notify_waiters(
         &mut self,
         pending_proposals: &mut PendingProposals,
@@ -112,8 +112,8 @@ impl DispatchLoop {
         if !self.driver.dispatcher.has_waiting_retries(namespace, topics) {
             return polls.pop();
         }
-        // A worker's rank is the serial number of the last retry that it caused. While the polls may yield, only the
-        // lowest rank of all connected workers qualifies.
+        // Retries are numbered in ascending order, and a worker's rank is the number of the last retry that it caused.
+        // While the polls may yield, only the lowest rank of all connected workers qualifies.
         let rank_max = self.pollers.lowest_last_retry_number(Instant::now(), namespace, topics).filter(|_| may_yield);
         polls.pop_lowest_ranked(
             |hello| self.pollers.last_retry_number(namespace, &hello.executor),
@@ -121,7 +121,7 @@ impl DispatchLoop {
         )
     }
 
-    /// Returns the readiness of a waiter's topics, and when it may change without an event.
+    /// Returns the readiness of a waiter's topics, and when it may change merely as time passes.
     fn readiness_for(&mut self, waiter: &ReadinessWaiter) -> (Readiness, Option<Uptime>) {
         self.driver.dispatcher.record_polls_and_get_readiness(self.now().uptime, &waiter.namespace, &waiter.topics)
     }

@@ -71,7 +71,8 @@ impl WaitingPolls {
         self.0.lock().polls.clear();
     }
 
-    /// Removes the first of the polls with the lowest rank, unless that rank exceeds `rank_max`.
+    /// Removes the first of the polls with the lowest rank, unless that rank exceeds `rank_max`. Ranks steer retries
+    /// away from the workers that caused one most recently.
     pub(super) fn pop_lowest_ranked(&self, rank: impl Fn(&Hello) -> u64, rank_max: u64) -> Option<WaitingPoll> {
         let polls = &mut self.0.lock().polls;
         let ranked = polls.iter().map(|(&number, ((hello, _), _))| (rank(hello), number));

@@ -162,7 +162,7 @@ impl Proposer {
     }
 
     /// Like [`propose_internal`](Self::propose_internal), for a command that may wait for a later entry instead of
-    /// starting a [round](leader::rounds) of its own.
+    /// starting a [round](leader::rounds) of its own, such as a report of successful jobs.
     pub fn propose_deferred(&self, kind: CommandKind) -> Result<PendingReply, Error> {
         let (reply, pending) = ReplyTo::for_command(ReplyTo::Node);
         if self.push(EncodedCommands::of(kind), reply)? {
@@ -351,7 +351,7 @@ impl Proposer {
             proposed.push(term.group.submit(term.term, payload).await?);
         }
         for pending in proposed {
-            // After the process was frozen, this fails until a majority has renewed the leader's lease.
+            // After the process was frozen, this fails until a majority has acknowledged this leader again.
             pending.outcome().await?;
         }
         Ok(())
@@ -399,7 +399,8 @@ impl Proposer {
 
     async fn reject(&self, batch: Vec<QueuedCommands<ReplyTo>>, error: raft::ProposeError) {
         reply::send_replies(self.0.partition, batch, Err(error));
-        // The term is about to end, or its lease to be renewed. Avoid a busy loop until then.
+        // The term is about to end, or a majority is about to acknowledge this leader again. Avoid a busy loop until
+        // then.
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

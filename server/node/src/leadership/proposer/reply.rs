@@ -64,7 +64,7 @@ pub(super) enum ReplyTo {
 }
 
 impl ReplyTo {
-    /// Creates the channel for one command. `variant` is a variant of this enum.
+    /// Creates the channel for one command. `variant` is `ReplyTo::Client` or `ReplyTo::Node`.
     pub(super) fn for_command(
         variant: fn(oneshot::Sender<Result<AppliedCommand, Error>>) -> ReplyTo,
     ) -> (ReplyTo, PendingReply) {

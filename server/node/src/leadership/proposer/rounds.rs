@@ -42,12 +42,13 @@ impl SharedRounds {
         &self.runtime
     }
 
-    /// Returns the time on the clock of the rounds and the queues.
+    /// Returns the time since the rounds started. The rounds and the proposers' queues use it as their monotonic clock.
     pub(super) fn now(&self) -> Duration {
         self.started_at.elapsed()
     }
 
-    /// Sleeps in real time, even if the partitions' clock is virtual.
+    /// Sleeps until `at`, or forever if it is `None`. It uses real time, even if a test gives the partitions a virtual
+    /// clock.
     pub(super) async fn sleep_until(&self, at: Option<Duration>) {
         crate::time::clock::sleep_until_or_forever(at.map(|at| self.started_at + at)).await;
     }

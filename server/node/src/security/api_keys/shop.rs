@@ -9,7 +9,8 @@ use crate::validate::Violations;
 /// The maximum length of a shop's name, in characters.
 pub const SHOP_CHARS_MAX: usize = 64;
 
-/// Checks the field `shop` of a key's entry, and returns the normalized form that requests are compared with.
+/// Checks the field `shop` of a key's entry in `api.keys_file`, and returns the normalized form that requests are
+/// compared with. That is empty if the key is not bound.
 pub(super) fn validate_bound_shop(role: Role, shop: Option<String>) -> Result<String, String> {
     let Some(shop) = shop else { return Ok(String::new()) };
     let mut violations = Violations::new();

@@ -1,4 +1,5 @@
-//! Signatures that prove that a person has signed in with an API key. Every node can check them without a quorum.
+//! Signatures that prove that a person has signed in to the console with an API key. Every node can check them without
+//! a quorum.
 
 use std::sync::Arc;
 

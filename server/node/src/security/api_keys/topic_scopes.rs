@@ -1,4 +1,5 @@
-//! Looks up topic-limited API keys: those that can create only the topics that they list.
+//! Looks up topic-limited API keys: those that can create only the topics that their scope lists, by name or prefix. An
+//! executor's key never counts as one.
 
 use super::{ApiKey, ApiKeys, KeyScope, Role};
 

@@ -27,8 +27,8 @@ struct Shared {
 
 struct CachedKey {
     key: PayloadKey,
-    /// Whether the file was missing or malformed at the last check. The key is forgotten only the second time, because
-    /// a tool that rewrites the file may truncate it first.
+    /// Whether the file was missing or malformed at the last check. The key is forgotten only after two such checks in
+    /// a row, because a tool that rewrites the file may truncate it first.
     was_missing: bool,
 }
 

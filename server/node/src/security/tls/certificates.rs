@@ -32,7 +32,7 @@ pub(super) struct NodeTlsConfigs {
     pub connector: Connector,
     /// The name of the CA file in error messages.
     pub ca_name_for_errors: String,
-    /// Each configuration option, with the Unix time at which the first certificate in its file expires.
+    /// Each configuration option, with the earliest Unix time at which a certificate in its file expires.
     expiry_by_option: [(&'static str, i64); 2],
 }
 
@@ -60,6 +60,7 @@ impl Certificates {
         self.own.get()
     }
 
+    /// Reloads the certificates whose files have changed.
     pub fn poll_files(&self) {
         self.own.poll_files();
         self.public.iter().for_each(|public| public.poll_files());
@@ -146,6 +147,7 @@ struct CertificateResolver {
 
 impl ResolvesServerCert for CertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        // A request for a node's internal name always gets the node's own certificate.
         let name = hello.server_name().filter(|name| !name.ends_with(NODE_NAME_SUFFIX));
         match (self.public.as_ref().map(|public| public.get()), name) {
             (Some(public), Some(name)) if is_valid_for_host(&public.certified_key.cert[0], name) => {

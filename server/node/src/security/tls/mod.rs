@@ -161,7 +161,8 @@ impl Tls {
         warnings
     }
 
-    /// Returns a warning for each file with a certificate that has expired, or expires soon.
+    /// Returns a warning for each file with a certificate that has expired, or expires soon. A file is named by its
+    /// configuration option.
     pub fn expiry_warnings(&self) -> Vec<String> {
         let remaining = self.certificates.iter().flat_map(Certificates::seconds_until_expiry);
         let warning = |(file, seconds): (&str, i64)| match seconds.div_euclid(DAY_SECONDS) {

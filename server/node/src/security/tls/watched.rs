@@ -11,6 +11,7 @@ type Build<T> = Box<dyn Fn(&[Pem]) -> Result<T, Error> + Send + Sync>;
 /// The value and its files. Changes are detected by content, because a file that is replaced by a copy or a symbolic
 /// link may keep its modification time.
 pub(super) struct ReloadableFromFiles<T> {
+    /// Each path with the name of the configuration option that sets it.
     files: Vec<(&'static str, PathBuf)>,
     build: Build<T>,
     current: RwLock<Arc<T>>,

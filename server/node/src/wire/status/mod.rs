@@ -130,6 +130,7 @@ pub fn to_status_message(error: Error) -> pb::Status {
     details.into_status_message(reason, message)
 }
 
+/// Adds the quota's name, limit and usage, and returns the public reason.
 fn describe_exceeded_quota(exceeded: ExceededQuota, details: &mut ErrorDetails) -> Reason {
     let (quota, limit, used) = match exceeded {
         ExceededQuota::Pending { limit, used } | ExceededQuota::PendingOrInFlight { limit, used } => {
@@ -212,6 +213,7 @@ fn describe_domain_rejection(refusal: domain::Refusal, details: &mut ErrorDetail
             Reason::InvalidField
         }
         DomainReason::NotFound => {
+            // Here `field` is the kind of the missing record, such as "shop".
             details.add_metadata("what", refusal.field);
             Reason::NotFound
         }
