@@ -25,7 +25,8 @@ pub(crate) struct SvgDrawing {
 }
 
 impl Barcodes {
-    /// Draws both symbols. Fails if one cannot encode the number, which does not happen for a validated number.
+    /// Draws both symbols for a voucher's code, `number`, which may also have letters. Fails if one cannot encode it,
+    /// which does not happen for a validated code.
     pub(crate) fn draw(number: &str, digits_only: bool) -> Result<Self, String> {
         Ok(Self { bars: draw_code128(number, digits_only)?, qr: draw_qr(number)? })
     }

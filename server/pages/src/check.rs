@@ -18,7 +18,8 @@ pub const CODE_CHARS_MAX: usize = 24;
 const CODE_CHARS_MIN: usize = 4;
 /// The maximum length of an e-mail address (RFC 5321, section 4.5.3.1.3).
 pub const CONTACT_CHARS_MAX: usize = 254;
-/// The maximum length of the token in a gift's secret URL, and of the nonce, the single-use value of a page's forms.
+/// The maximum length of the token in a gift's secret URL, and of the nonce, which ties a page's forms to the gift's
+/// current recipient.
 const SECRET_CHARS_MAX: usize = 128;
 /// The maximum length of an image URL.
 const IMAGE_URL_CHARS_MAX: usize = 2_048;

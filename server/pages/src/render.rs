@@ -1,5 +1,6 @@
 //! Renders the pages that a gift's recipient sees: validates a *view*, which is the data of one page, selects the
-//! texts, and fills in the templates.
+//! texts, and fills in the templates. A view's `token` is the secret in the recipient's URL, and its `nonce` protects
+//! the page's forms against forged requests.
 //!
 //! A `Frame` has the parts that all pages share. Its `"gift"`, `"form"` or `"over"` is the CSS class of the body.
 
@@ -242,6 +243,7 @@ fn with_sender_name(view: &GiftView, named: &str, unnamed: &str) -> String {
     }
 }
 
+/// Returns the text that explains why the user's POST changed nothing.
 fn notice_text(notice: NoChangeNotice, texts: &'static Texts) -> &'static str {
     match notice {
         NoChangeNotice::StaleForm => texts.stale,

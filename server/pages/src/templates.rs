@@ -1,7 +1,8 @@
 //! The data of the templates of a gift's pages. Templates escape everything that they print, except the style sheet.
 //!
-//! A `nonce` is the single-use value that protects a page's forms. A `Vec<FormattedTime>` is one time: in the
-//! recipient's zone, and then in Korean time if that is another zone.
+//! A `nonce` is the single-use value that protects a page's forms. A `notice` explains why a page is shown again after
+//! its form was posted. A `Vec<FormattedTime>` is one time: in the recipient's zone, and then in Korean time if that is
+//! another zone.
 
 use askama::Template;
 

@@ -21,8 +21,8 @@ pub struct GiftView {
     /// The name that the sender gave: up to [`crate::NAME_CHARS_MAX`] characters, possibly empty. Only the recipient
     /// sees it.
     pub sender_name: String,
-    /// The sender's given name for the link preview, which a whole chat room may see. With `None`, the preview has no
-    /// name. It is not derived from `sender_name`, because a given name cannot be reliably extracted from a full name.
+    /// The sender's first name for the link preview, which a whole chat room may see. With `None`, the preview has no
+    /// name. It is not derived from `sender_name`, because a first name cannot be reliably extracted from a full name.
     pub sender_given_name: Option<String>,
     /// The sender's message: up to [`crate::MESSAGE_CHARS_MAX`] characters, possibly empty. Line breaks are kept.
     pub message: String,

@@ -33,7 +33,7 @@ pub enum ReturnDestination<'a> {
     Url(&'a str),
     /// None is configured. The page asks the user to return to the seller's site.
     Unset,
-    /// The link names an address that is not allowed. The page shows only an error.
+    /// The page's URL names a return address that is not allowed. The page shows only an error.
     Rejected,
 }
 
@@ -49,7 +49,7 @@ struct Html<'a> {
 }
 
 impl WaitingRoom {
-    /// Creates the room. `seller` may be empty, and `color` is red, green and blue.
+    /// Creates the room. `seller` is the seller's name, and may be empty. `color` is red, green and blue.
     pub fn new(seller: &str, color: [u8; 3]) -> WaitingRoom {
         let style = format!("{}\n{STYLE}", palette::css_variables(color));
         let security_policy = format!(

@@ -8,11 +8,13 @@ pub(super) static TEXTS: super::Texts = super::Texts {
     title_gift_from: "A gift from {sender} has arrived",
     title_ended: "A gift",
     title_error: "Please check again: {title}",
+    // The descriptions in the link preview that a messenger shows.
     preview_gift: "{product} · tap to open your gift",
     preview_ended: "The page of a gift",
 
     arrived: "A gift has arrived for you",
     arrived_from: "With love from {sender}",
+    // An `unnamed` text is used if the sender's name is not shown.
     arrived_unnamed: "Somebody sent it with love",
     message_from: "From {sender}",
     message_unnamed: "The message that came with it",

@@ -1,4 +1,6 @@
-//! The Korean texts of the gift pages. `en.rs` has the same texts in English.
+//! The Korean texts of the pages on which a recipient accepts, shows and transfers a gift. `en.rs` has the same texts
+//! in English. A name in braces is a placeholder, and a text ending in `_unnamed` is for a gift without a sender's
+//! name.
 
 pub(super) static TEXTS: super::Texts = super::Texts {
     language: "한국어",

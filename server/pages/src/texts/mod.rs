@@ -26,7 +26,7 @@ texts! {
     language,
     locale,
 
-    /// Titles and previews.
+    /// Page titles, and the descriptions in the previews of links.
     title_gift,
     title_gift_from,
     title_ended,
@@ -45,7 +45,8 @@ texts! {
     accept_hint,
     accept_by,
 
-    /// A gift that can be used. `bars` and `qr` describe the images of its code, and `won` formats an amount of money.
+    /// A gift that can be used. `bars` and `qr` describe its bar code and its QR code, and `won` formats an amount of
+    /// money. `use_heading` to `use_once` are the instructions for use in a shop.
     accepted,
     accepted_from,
     accepted_unnamed,
