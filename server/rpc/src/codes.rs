@@ -6,7 +6,8 @@ use domain::product::CodeForm;
 use node::error::Error;
 
 /// Generates a code that ends in a letter or digit. The final check character could otherwise be `*`, which people
-/// mistake for a footnote mark. The code contains `hash_slot`, so that a lookup goes to one partition only.
+/// mistake for a footnote mark. `form` selects base 32 or digits only. The code contains `hash_slot`, so that a lookup
+/// goes to one partition only.
 pub fn generate(form: CodeForm, hash_slot: u16) -> String {
     generate_with_rng(form, hash_slot, rand::random)
 }

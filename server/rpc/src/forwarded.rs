@@ -71,6 +71,7 @@ pub fn router(gateway: &Arc<Gateway>) -> Router {
 
 /// One stream. Dropping it cancels its calls.
 struct ForwardedStream {
+    /// The checkpoint that all calls pass on their way from a transport to their handlers.
     gateway: Arc<Gateway>,
     handlers: Arc<HandlersByPath>,
     /// The header with the sender's node secret. `None` if the sender needs no key.
@@ -183,8 +184,8 @@ impl ForwardedStream {
             return None;
         }
         let handler: Arc<CallHandler> = self.handlers.get(&item.path[..])?.clone();
-        // The check of the lists returns the memory that decoding adds. A request whose lists are too long is charged 0
-        // bytes for it, because the gateway rejects that request before decoding.
+        // `check_repeated_field_limits` returns the memory that decoding adds. A request whose lists are too long is
+        // charged 0 bytes for it, because the gateway rejects that request before decoding.
         let meter: BodyMeter = self
             .meter
             .move_message_to_own_meter(

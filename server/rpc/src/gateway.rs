@@ -32,7 +32,8 @@ use crate::calls::{CallHandler, Handler};
 const GIFT_LINK_TOPICS: &[&str] =
     &[GIFT_SEND_TOPIC, GIFT_SEND_CHECK_TOPIC, "notify.kakao", "notify.sms", "notify.email", "notify.push"];
 
-/// The checkpoint between the transports and the handlers. All calls on the client port share one.
+/// Sits between the transports and the handlers, and applies the callers' rights, the rate limits and auditing. All
+/// calls on the client port share one.
 pub struct Gateway {
     pub node: Node,
     pub handlers: Vec<Arc<CallHandler>>,
@@ -42,8 +43,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Returns a gateway for `calls` and the calls of the audit log. Panics if a declared call is missing, because no
-    /// [`handler!`](crate::handler) names its service.
+    /// Returns a gateway for `handlers`, to which it adds those of the audit log's own calls. Panics if a declared call
+    /// has no handler, because no [`handler!`](crate::handler) names its service.
     pub fn new(node: Node, commerce: Arc<dyn CommerceLookups>, mut calls: Vec<Arc<CallHandler>>) -> Arc<Gateway> {
         let audit = AuditLog::new(node.clone(), commerce.clone());
         calls.extend(audit.calls());
@@ -76,6 +77,7 @@ impl Gateway {
         node::ports::check_repeated_field_limits(handler.declaration.request, &message)?;
         check_scope(caller, handler, &message)?;
         check_content(caller, handler, &message)?;
+        // An end user is a signed-in user, or an anonymous caller in a public namespace.
         if caller.is_end_user() {
             message = self.commerce.restrict_to_own_records(caller, handler.declaration.name, message).await?;
         }

@@ -1,5 +1,8 @@
 //! Serves calls over gRPC whose handlers encode their own responses: the declared calls, watches, and the streams of
-//! triggers and of work. A *declared* call is a unary method whose .proto file states its route, roles and partition.
+//! triggers and of work.
+//!
+//! Each request body is a [`node::ports::MeteredBody`], which enforces the input limits, and yields one whole,
+//! decompressed message per frame.
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -116,7 +119,7 @@ where
     Router::new().route_service(path, service_fn(serve))
 }
 
-/// Decodes the messages of a stream, until the first error. A [`node::ports::MeteredBody`] has one in each frame.
+/// Decodes the messages of a stream, one from each frame of the body, until the first error.
 ///
 /// tonic's decoder would copy them into a buffer, which keeps the size of the largest one until the stream ends.
 fn decode_messages<M: Message + Default + 'static>(body: Body) -> MessageStream<M> {
@@ -146,7 +149,7 @@ async fn serve_unary(gateway: &Gateway, handler: &CallHandler, request: HttpRequ
     answer_encoded(gateway, handler, caller, address, message, call).await.map(|message| success_response(&message))
 }
 
-/// Answers an encoded declared call within its deadline, and counts it.
+/// Answers an encoded declared call within its deadline, and counts it in the metrics.
 pub(crate) async fn answer_encoded(
     gateway: &Gateway,
     handler: &CallHandler,

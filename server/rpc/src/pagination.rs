@@ -70,7 +70,7 @@ pub trait PagedList: Message + Clone + Debug + Default + 'static {
 #[derive(Clone, Copy)]
 pub struct ListSource<'a> {
     pub rows: &'a dyn Read,
-    /// The log time of the partition, for items whose state depends on the time.
+    /// The partition's time for expiry checks, for items whose state depends on the time.
     pub now: Timestamp,
     pub replica: &'a Replica,
 }

@@ -55,7 +55,7 @@ impl PageBudget {
 /// Splits items into lists that each fit into a response. Returns no list if there are no items.
 pub fn split_to_fit<T: Message>(items: Vec<T>) -> Vec<Vec<T>> {
     let mut parts: Vec<Vec<T>> = Vec::new();
-    // A full budget makes the first item start the first list.
+    // A budget with no room left makes the first item start the first list.
     let mut budget = PageBudget::new(0);
     for item in items {
         if !budget.try_add(&item) {

@@ -53,7 +53,7 @@ pub(super) fn shows_map_entries(field: &FieldDescriptor) -> bool {
 
 /// Returns whether a field holds personal data. An entry then shows only `*`, to record that the request has set it.
 fn is_personal(field: &FieldDescriptor) -> bool {
-    // A `Party` is a gift's sender or recipient.
+    // A `Party` is a gift's sender or recipient, and `message` is free text, such as a gift's greeting.
     let describes_person = field.parent_message().name() == "Party" && !["id", "time_zone"].contains(&field.name());
     describes_person || field.name() == "message" || field.full_name() == "bosingak.gift.v1.ResendGiftRequest.phone"
 }

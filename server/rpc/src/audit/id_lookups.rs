@@ -98,6 +98,7 @@ impl Query for CodeLookupQuery {
         }
         let found = replica.small_read_local(|rows| {
             match sale::voucher_by_code_hash(rows, &self.namespace, &self.voucher_hash)? {
+                // The voucher may have been reissued with a new code since this one was used.
                 None => sale::VoucherWithOrder::find_by_replaced_code(rows, &self.namespace, &self.voucher_hash),
                 found => Ok(found),
             }

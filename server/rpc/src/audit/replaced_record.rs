@@ -65,7 +65,7 @@ impl AuditLog {
             "PutCalendarRequest" => {
                 let mut put: PutCalendarRequest = request.transcode_to().ok()?;
                 let after = std::mem::take(&mut put.days);
-                // Year 0 returns the added days of all years.
+                // Year 0 returns the days off that callers have added, in all years.
                 let get = GetCalendarRequest { namespace: put.namespace.clone(), id: put.id.clone(), year: 0 };
                 let before = read_stored(handlers, get, call).await?.calendar;
                 let before = before.map(|calendar| calendar.days.into_iter().filter(|day| !day.built_in).collect());

@@ -67,6 +67,7 @@ impl AuditLog {
         write_to_text_log(&entry);
         let answer = answer.await;
         if has_undone_use(&answer) {
+            // The wait for storage may take half of the call's remaining time.
             self.log_and_store_entry(AuditEntry { outcome: OUTCOME_OK.to_owned(), ..entry }, call.time_left() / 2)
                 .await;
         } else {

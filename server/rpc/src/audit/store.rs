@@ -1,4 +1,7 @@
 //! Stores and lists audit entries on the leader of partition 0.
+//!
+//! An entry's `number` is unique, and grows in the order of storage. Its `subject` is the target of the audited call,
+//! and its `key_id` names the caller's API key.
 
 use domain::audit::{self, AuditBusiness, Entry};
 use node::error::Error;

@@ -157,6 +157,7 @@ fn parts_of(message: &DynamicMessage, list_style: ListStyle) -> Vec<SubjectPart>
 fn push_fields(message: &DynamicMessage, prefix: &str, list_style: ListStyle, parts: &mut Vec<SubjectPart>) {
     for (field, value) in message.fields() {
         let path = format!("{prefix}{}", field.name());
+        // The text is `None` for a value that is not a scalar, or that the audit log must not show.
         match (scalar_text_unless_hidden(&field, value), value) {
             (Some(text), _) => parts.push((path, text)),
             (None, Value::List(items)) => {

@@ -56,7 +56,7 @@ impl AuditLog {
         if is_http {
             details.subject = format!("path={}", input::text::truncate(head.uri.path(), TEXT_CHARS_MAX));
         } else if !method.is_client_streaming() {
-            // The port has already limited and decompressed the message.
+            // The client port has already checked the message's size, and decompressed it.
             let framed_message =
                 match axum::body::to_bytes(body, GRPC_PREFIX_BYTES + self.node.config().message_bytes_max).await {
                     Ok(framed_message) => framed_message,

@@ -20,7 +20,7 @@ pub enum Caller {
     ApiKey(Arc<ApiKey>),
     /// Another node, on behalf of the key with this id. The id is empty if the original caller had no key.
     Node(&'static str),
-    /// A user whose session was checked.
+    /// A signed-in end user whose session token was checked.
     User(Arc<SessionToken>),
     /// A caller without a key, who may make public calls in these namespaces.
     Public(Arc<[String]>),

@@ -80,6 +80,7 @@ pub(super) fn mask_encoded(message_type: &str, bytes: Bytes) -> Result<Bytes, Er
 
 /// Decodes a response so that its fields can be changed by name.
 pub(super) fn decode_dynamic_response(message_type: &str, bytes: Bytes) -> Result<DynamicMessage, Error> {
+    // `expected` is the text of the error.
     let message_type = protojson::message_descriptor(message_type).map_err(|error| Error::Internal(error.expected))?;
     DynamicMessage::decode(message_type, bytes).map_err(|error| Error::Internal(error.to_string()))
 }

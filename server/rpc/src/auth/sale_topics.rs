@@ -1,5 +1,5 @@
-//! Limits the topics that a *marketer*, an API key with that role, sets or removes in a sale: the key must list them. A
-//! topic that stays as it is needs no permission.
+//! Limits the topics that a *marketer*, an API key with that role, sets or removes in a sale: they must be among the
+//! key's allowed topics. A topic that stays as it is needs no permission.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -33,6 +33,7 @@ fn read_policy(call: &Call) -> StaffPolicy {
 }
 
 /// Returns the way in which a call is limited to a marketer's topics.
+/// Each variant is named after the kind of call, such as `Bulk`.
 pub(crate) fn marketer_topic_rule(call: &Call) -> TopicRule {
     POLICIES[call.path].topics()
 }
@@ -121,7 +122,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
             }
             caller.check_marketer_topic(&change.filter.unwrap_or_default().topic)
         }
-        // A trigger is checked in the response, and a sale by `sale_topics`.
+        // A trigger is checked in the response, and a sale by the module `sale_topics`.
         TopicRule::Trigger | TopicRule::Sale | TopicRule::Unspecified => Ok(()),
     }
 }
@@ -129,7 +130,7 @@ fn check_topics(caller: &Caller, call: &Call, request: &Bytes) -> Result<(), Err
 /// Removes the field that the call's policy hides from a response, and masks personal data if the caller is denied the
 /// right `FullData`. Rejects a response with a trigger outside the caller's topics.
 pub(crate) fn restrict_response(caller: &Caller, call: &Call, mut response: Bytes) -> Result<Bytes, Error> {
-    // The calls that the role `reader` may make return no personal data.
+    // The calls that the role `reader` may make return no personal data. `call.response` names the response's type.
     if caller.is_denied(DeniableRight::FullData) && !call.roles.contains(&"reader") {
         response = personal_data::mask_encoded(call.response, response)?;
     }

@@ -1,4 +1,7 @@
 //! The middleware that authenticates every caller and checks its permission for the method.
+//!
+//! A *public call*, such as a user's login, needs no API key in the namespaces that the configuration makes public. The
+//! [`Gateway`] holds what all calls share, such as the node, the rate limits of users and the audit log.
 
 pub mod streams;
 
@@ -55,7 +58,7 @@ pub fn authenticate(router: Router, gateway: Arc<Gateway>) -> Router {
 
 struct Authenticator {
     gateway: Arc<Gateway>,
-    /// `api.public_namespaces`.
+    /// The namespaces that allow public calls, from the option `api.public_namespaces`.
     public_namespaces: Arc<[String]>,
     /// The rate limit of each address for public calls without a key.
     public_rate_limit: Option<AddressRateLimit>,
@@ -113,8 +116,9 @@ impl Authenticator {
         .await
     }
 
-    /// Selects the port limits that apply to the request and its connection. A part of each limit is reserved for
-    /// `Essential` callers. A caller for which nothing is set counts as anonymous.
+    /// Selects which limits of the client port apply to the request and its connection, and records that in the
+    /// request's [`BodyMeter`], which counts its body. A part of each limit is reserved for `Essential` callers. Where
+    /// this returns early, the caller keeps the limits of an anonymous one.
     fn set_caller_trust(&self, request: &Request, caller: &Caller) {
         let node = &self.gateway.node;
         let path = request.uri().path();
@@ -122,7 +126,8 @@ impl Authenticator {
         let trust = match caller {
             Caller::Node(_) => CallerTrust::Essential,
             Caller::ApiKey(key) if matches!(key.role, Role::Operator | Role::Executor) => CallerTrust::Essential,
-            // A flood of schedules must not take the capacity that is reserved for work.
+            // An application's key is essential only on these paths, so that a flood of `Schedule` calls cannot take
+            // the capacity that is reserved for executors.
             Caller::ApiKey(key) if key.role == Role::Application && is_for_executors_or_operators(path) => {
                 CallerTrust::Essential
             }
@@ -173,7 +178,7 @@ impl Authenticator {
         let mut credentials = head.headers.get(AUTHORIZATION).map(|value| value.as_bytes());
         let is_public = || roles::is_role_listed_for_call("public", method);
         match session_token(&head.headers) {
-            // Apps send their old token with a new login.
+            // Apps send their old session token with a new login, so ignore it.
             Some(_) if is_public() && !roles::allows_session_token(method) => credentials = None,
             Some(token) => return Box::pin(self.identify_user(token, method, path)).await,
             None => {}

@@ -12,7 +12,8 @@ use proto::calls::Request;
 
 use super::{AnyNodeHandler, Handler, LeaderHandler, decode_request, validated_namespace};
 
-/// Implements [`Handler`] for a struct with a field `node`, and names the services that it answers.
+/// Implements [`Handler`] for a struct with a field `node`, and names the services that it answers. An optional method
+/// after `;` overrides a default method of the trait.
 ///
 /// The compiler reports each declared call of these services that has no [`LeaderHandler`] or [`AnyNodeHandler`].
 #[macro_export]

@@ -44,8 +44,8 @@ pub trait LeaderHandler<R: Request>: Handler {
         message: R,
     ) -> impl Future<Output = Result<R::Response, Error>> + Send;
 
-    /// Returns the feature level that the request's fields need. A leader of the previous release would ignore
-    /// new ones. `handle_on_leader` must also call `require_feature_level`.
+    /// Returns the feature level that the request's fields need. A leader of the previous release would ignore new
+    /// fields. `handle_on_leader` must also call `require_feature_level`.
     fn feature_level_needed(_message: &R) -> u32 {
         scheduler::upgrade::PREVIOUS_RELEASE_LEVEL
     }
@@ -63,7 +63,8 @@ pub trait LeaderHandler<R: Request>: Handler {
             if let Some(id) = message.drawn_id().filter(|id| id.is_empty()) {
                 *id = uuid::Uuid::now_v7().to_string();
             }
-            // The call is routed by a record's id, a redemption code, or the token in a gift's secret URL.
+            // The call is routed by a record's id, a redemption code, or the token in a gift's secret URL. Settings
+            // belong to partition 0.
             let partition = match message.place() {
                 Place::Record(id) => self.node().partition_of(&namespace, id),
                 Place::Code(code) => {

@@ -12,7 +12,7 @@ use super::exchange::RequestTimeout;
 use crate::calls;
 use crate::gateway::Gateway;
 
-/// The maximum number of open HTTP watches on a node. Each holds a task and a few events.
+/// The maximum number of open HTTP watches (streams of changes) on a node. Each holds a task and a few events.
 pub const WATCHES_MAX: usize = 1_000;
 
 /// The state of a group of routes, whose calls the handler `H` answers. Clones share it.
@@ -40,7 +40,7 @@ impl HttpState {
 }
 
 impl<H> HttpState<H> {
-    /// Runs `handle` within the deadline, and counts the call under the name of the gRPC method. Forwarding to the
+    /// Runs `handle` within the deadline, and records the call in the metrics of the gRPC `method`. Forwarding to the
     /// leader is up to `handle`. An error becomes a [`Problem`], the body of an HTTP error response.
     pub async fn answer_within_deadline<T, R>(
         &self,

@@ -47,6 +47,7 @@ pub(super) fn add_request_id_and_problem(mut response: Response, what: &str, pat
         let allow = response.headers_mut().remove("allow").filter(|_| status == StatusCode::METHOD_NOT_ALLOWED);
         let reason = problem.reason();
         response = problem.to_response();
+        // The audit log reads the reason from this extension.
         response.extensions_mut().insert(FailureReason(reason));
         if let Some(allow) = allow {
             response.headers_mut().insert("allow", allow);

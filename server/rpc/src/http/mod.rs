@@ -6,8 +6,9 @@
 //! message to [`HttpState::answer_within_deadline`]. Watches use [`sse`] or [`socket`]. Every error is a [`Problem`]
 //! (RFC 9457). Schema names and operation ids are global in the OpenAPI document, so they must be unique.
 //!
-//! [`exchange`] handles the request id, deadline and error body of every call. [`origins`] allows calls from browsers,
-//! and `prefix` supports a proxy's path prefix. `line_token` is the credential of a user in a sale's waiting room.
+//! [`api`] has the state of the handlers, and [`socket`] sends streams over WebSockets. [`exchange`] handles the
+//! request id, deadline and error body of every call. [`origins`] allows calls from browsers, and `prefix` supports a
+//! proxy's path prefix. `line_token` is the credential of a user in a sale's waiting room.
 
 pub mod api;
 mod declared;

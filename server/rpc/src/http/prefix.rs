@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 const FORWARDED_PREFIX: &str = "x-forwarded-prefix";
 const PREFIX_BYTES_MAX: usize = 256;
 
-/// Adds the prefix to `Location`, and makes it the server of the OpenAPI document.
+/// Middleware that adds the prefix to the `Location` header, and sets it as the server URL in the OpenAPI document.
 pub(super) async fn add_to_response_urls(request: Request, next: Next) -> Response {
     let Some(prefix) = forwarded_prefix(request.headers()).map(str::to_owned) else { return next.run(request).await };
     let is_document = request.uri().path() == "/openapi.json";

@@ -115,6 +115,7 @@ impl Problem {
         if self.reason == Reason::InvalidField.api_name() && !self.errors.is_empty() {
             // Rebuild the text, so that it also uses the HTTP names of the fields.
             let fields = self.errors.iter().map(|error| (error.field.as_str(), error.expected.as_str()));
+            // An error lists only a limited number of invalid fields, and counts the others.
             let omitted = self.metadata_value(status::OMITTED_FIELDS_KEY).and_then(|count| count.parse().ok());
             self.detail = describe_fields(fields, omitted.unwrap_or(0));
         }

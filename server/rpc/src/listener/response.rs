@@ -27,7 +27,8 @@ struct CountedBody {
     request: InFlightRequest,
 }
 
-/// The library queues data after it has dropped the body, so the count has to travel with the data.
+/// The HTTP library keeps data in its queue after it has dropped the body. So each piece of data carries its own memory
+/// charge, which ends when the data is dropped.
 struct CountedData {
     data: Bytes,
     _charge: MemoryCharge,

@@ -27,7 +27,7 @@ impl BodyProgress {
     }
 }
 
-/// A request body that reports its end to a [`BodyProgress`].
+/// A request body that reports its end to a [`BodyReadProgress`].
 pub(super) struct TrackedBody {
     body: Incoming,
     progress: BodyProgress,

@@ -8,6 +8,7 @@
 //! Each request moves its client's arrival time one interval into the future. A request is rejected if that time would
 //! be more than `burst_duration` ahead of now.
 
+// The rate limit of each IP address.
 pub mod address;
 
 use std::hash::{BuildHasher, Hash, RandomState};

@@ -135,6 +135,8 @@ fn handwritten_parameters(route: &Route) -> Vec<Value> {
     parameters
 }
 
+/// Describes a declared call. Its `route` is the HTTP path, its `path` the gRPC method, and its `creates` the request
+/// field with the id of the record that it creates, if any.
 fn declared_operation(call: &Call, method: &MethodDescriptor, schemas: &mut Schemas) -> Value {
     let request = method.input();
     let response = method.output();
@@ -170,8 +172,8 @@ fn declared_operation(call: &Call, method: &MethodDescriptor, schemas: &mut Sche
     operation
 }
 
-/// Returns the parameters in the path, the query and the headers. `other_fields` are the fields that are neither in the
-/// path nor the body's record.
+/// Returns the parameters in the path, the query and the headers. `other_fields` are the request's fields that are
+/// neither in the path nor named by `call.body`.
 fn declared_parameters(
     call: &Call,
     request: &MessageDescriptor,
@@ -250,7 +252,8 @@ impl Schemas {
         schema_ref(&name)
     }
 
-    /// Adds the response of a batch of the call `call_name`. Over HTTP its results are not those of the protocol.
+    /// Adds the response of a batch of the call `call_name`. Over HTTP, its results differ from those in the .proto
+    /// file.
     fn add_batch_response(&mut self, call_name: &str) {
         let response =
             DESCRIPTOR_POOL.get_message_by_name(&format!("bosingak.v1.{call_name}Response")).expect("described");

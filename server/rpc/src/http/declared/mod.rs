@@ -1,6 +1,6 @@
 //! Serves the calls that the .proto files declare (see [`crate::calls`]) over HTTP/JSON: their routes, headers and
-//! responses. Here, a [`CallContext`] is such a declaration, and `node::call::CallContext` is the context of one
-//! request.
+//! responses. A [`Call`] is such a declaration, and a [`Problem`] is an error response. The [`Gateway`] checks the
+//! caller's rights, and runs the handler.
 //!
 //! `request` builds the request message. `document` builds the OpenAPI document, with its `required` fields and
 //! `security` schemes.

@@ -1,9 +1,9 @@
 //! Builds the request message of a call whose route is declared in its .proto file, from the path, the query and the
 //! body.
 //!
-//! A [`Call`] is here the declaration of a method. `call.body` names the request field that the body fills, here called
-//! the **record**, such as the `sale` of `PutSale`. `*` means all fields that are not in the path. A **member** is a
-//! name and its value in a JSON object.
+//! A [`Call`] is here the declaration of a method, whose `request` and `response` are the names of message types.
+//! `call.body` names the request field that the body fills, here called the **record**, such as the `sale` of
+//! `PutSale`. `*` means all fields that are not in the path. A **member** is a name and its value in a JSON object.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

@@ -7,8 +7,8 @@ use protojson::prost_reflect::{FieldDescriptor, MessageDescriptor};
 
 /// The fields that every caller has to send, by message and with the names of the .proto files.
 ///
-/// A field is not listed if another field can replace it, or if the path, `Idempotency-Key`, an API key or a session
-/// can supply it. A message that is also part of a response must always have its listed fields there.
+/// A field is not listed if another field can replace it, or if the path, `Idempotency-Key`, an API key or a user's
+/// login session can supply it. A message that is also part of a response must always have its listed fields there.
 const REQUIRED_IN_REQUESTS: &[(&str, &[&str])] = &[
     ("bosingak.gift.v1.AcceptGiftRequest", &["token", "nonce"]),
     ("bosingak.gift.v1.OpenGiftRequest", &["token"]),
@@ -82,7 +82,8 @@ impl RequiredFields {
     pub(super) fn is_required(&self, field: &FieldDescriptor) -> bool {
         let message = field.parent_message().full_name();
         if !self.in_requests.contains(message) {
-            // Responses include fields with default values. They omit only unset messages, options and alternatives.
+            // Responses include fields with default values. They omit only unset messages, `optional` fields and
+            // members of a `oneof`.
             return !field.supports_presence();
         }
         json_options(field).is_required
