@@ -1,6 +1,4 @@
 //! ListCampaigns: adds up the counts of campaigns that the partitions keep.
-//!
-//! A campaign is a group of triggers in one topic that share a label.
 
 use std::collections::BTreeMap;
 
@@ -44,8 +42,8 @@ impl AnyNodeHandler<v1::ListCampaignsRequest> for TopicHandler {
         let after = parse_page_token(&message.page_token);
         v.require(after.is_some(), "page_token", || "expected the next_page_token of the previous page".into());
         let (after_topic, after_name) = v.into_result(after.unwrap_or_default())?;
-        // The gateway has checked that the API key may use the request's topic. Without a topic, list only the key's
-        // topics.
+        // Authorization has already checked that the API key may use the request's topic. Without a topic, list only
+        // the key's topics. An empty list means all topics.
         let topics = match message.topic.is_empty() {
             true => self.node.api_keys().scope_if_topic_limited(call.api_key_id()).unwrap_or_default().topics,
             false => vec![message.topic],
@@ -87,6 +85,7 @@ fn merge_page(parts: Vec<PartitionCampaigns>, size: usize) -> v1::ListCampaignsR
     let campaigns = campaigns.map(|((topic, name), sum)| v1::Campaign {
         name,
         topic,
+        // All triggers that have not ended, except dead letters.
         waiting: sum.waiting,
         completed: sum.completed,
         failed: sum.dead + sum.dropped_dead_letters,
@@ -117,9 +116,10 @@ fn add_counts(sum: &mut Campaign, part: &Campaign) {
 struct PartitionCampaignsQuery {
     #[prost(string, tag = "1")]
     namespace: String,
-    /// The topics to list, in the form of `KeyScope::topics`. Empty for all topics.
+    /// The topics to list: names, or prefixes followed by `*`. Empty for all topics.
     #[prost(string, repeated, tag = "2")]
     topics: Vec<String>,
+    /// Empty for all campaigns.
     #[prost(string, tag = "3")]
     campaign_name: String,
     #[prost(string, tag = "4")]

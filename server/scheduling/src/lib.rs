@@ -17,7 +17,7 @@
 //! - `campaigns`: the progress of the triggers that share a label.
 //! - [`series`]: recurring schedules and their calendars.
 //! - `verdict`: judges whether the work of the next 24 hours will be on time.
-//! - `zone_moves`: moves triggers after an update of the time zone data.
+//! - `zone_moves`: reschedules triggers after an update of the time zone data.
 //! - [`unblocking`]: advances the virtual clock of tests by one millisecond, so that a trigger fires once it is
 //!   unblocked.
 //! - `alerts`: schedules the node's alerts as triggers.

@@ -53,6 +53,7 @@ pub fn has_just_unblocked_trigger(replica: &Replica, now: Timestamp) -> bool {
             let topic = Some(topic.name);
             let states = vec![TriggerStatus::Scheduled];
             let query = ListQuery { namespace, topic, states, limit: count as usize, ..ListQuery::default() };
+            // The list starts after all triggers that are due at `now`.
             let page = read::list(rows, &query, Some(Cursor { lane, position: Position::last_possible_at(now) }))?;
             // `blocked_ms` is the time by which its links have delayed a trigger.
             if page.items.iter().any(|view| view.content.as_ref().is_some_and(|content| content.blocked_ms > 0)) {

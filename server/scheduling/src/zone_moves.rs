@@ -220,6 +220,7 @@ impl ZoneMovePass<'_> {
         if !is_newer(self.zones.version(), &local.tzdb_version) {
             return None;
         }
+        // `policy` decides about a local time that a clock change skips or repeats.
         match self.zones.resolve(&local.date_time, &local.zone, local.policy as i32) {
             // Compare the versions again: a zone that is missing in the zone directory comes from the built-in data,
             // which may be older.
@@ -237,7 +238,8 @@ impl ZoneMovePass<'_> {
     }
 }
 
-/// Compares versions such as `2026e`, which sort by age. The first release stored a word if it found no version.
+/// Compares versions such as `2026e`, which sort by age. Bosingak's first release stored a word if it found no version;
+/// such a word counts as the oldest.
 fn is_newer(version: &str, than: &str) -> bool {
     let is_dated = |version: &str| version.starts_with(|first: char| first.is_ascii_digit());
     (is_dated(version), version) > (is_dated(than), than)

@@ -1,10 +1,13 @@
 //! ApplyBulk: changes the triggers that a preview counted.
 //!
 //! The preview's token has the position of each partition's log at that time. The change goes through each partition in
-//! pages. Without blocked triggers, one *pass* (`Only`) is enough. Otherwise, changing a trigger could release another
-//! one, so the pass `First` changes those that others would release, and further passes follow (see `passes`). If the
+//! pages. Without blocked triggers, one *pass* (`Only`) is enough. Otherwise, changing a trigger could unblock another
+//! one, so the pass `First` changes those that others would unblock, and further passes follow (see `passes`). If the
 //! pages do not add up to the preview's count, a response may have been lost, and further pages *recount* the changed
 //! triggers (see `total`).
+//!
+//! To *skip* a due trigger means to move it to the dead letters. To *abort* a trigger means to cancel it even if it has
+//! fired.
 
 use std::time::Duration;
 
@@ -28,7 +31,7 @@ use super::token::{BulkToken, encode_cursor};
 use super::total::{self, ChangeTally};
 use super::{BulkHandler, shifts};
 
-/// The interval for checking whether a dispatcher has stopped.
+/// The interval for checking whether a dispatcher has stopped delivering a paused topic.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
@@ -50,6 +53,7 @@ impl AnyNodeHandler<v1::ApplyBulkRequest> for BulkHandler {
                 Err(error) => return Err(error),
             };
             sum.changed += page.changed;
+            // The triggers that have fired since the preview, so that the change came too late for them.
             sum.fired += page.fired;
             // The triggers that were not skipped, because executors hold them.
             sum.outstanding += page.outstanding;
@@ -168,6 +172,8 @@ impl BulkHandler {
             }
         }
         if plan.ends_triggers() && pass == BulkPass::First {
+            // Ending a trigger would unblock the selected triggers of other pages that wait for it, so it is left for a
+            // later run of this pass.
             views =
                 partition.read_local(|rows| retain_without_selected_waiters(rows, plan, preview_position, views))?;
         }
@@ -219,6 +225,7 @@ impl BulkHandler {
                     .iter()
                     .any(|lane| lane.lane == view.lane && lane.wait_cause == Some(WaitCause::Paused))
             };
+            // A new leader knows what executors hold only after the grace period in which they report their leases.
             if crate::topics::backlog::has_lease_grace_ended(&self.node, &dispatch_state)
                 && views.iter().all(is_stopped)
             {
@@ -244,7 +251,8 @@ async fn propose(
         return futures::future::try_join_all(views.into_iter().map(|view| abort(partition, view))).await;
     }
     if pass != BulkPass::Only && !views.is_empty() {
-        // An entry unblocks triggers only after its commands, so none of these can release another.
+        // An entry unblocks triggers only after all its commands, so none of these triggers can fire because another
+        // was changed first.
         let mut commands = EncodedCommands::default();
         views.into_iter().for_each(|view| commands.append(EncodedCommands::of(plan.command_for(view))));
         return partition.proposer().propose_bulk(commands)?.wait().await;

@@ -2,7 +2,7 @@
 //! applied one page at a time. A *shift* is one that moves due times by a duration.
 //!
 //! Changing one linked trigger can unblock another, which then fires before the change reaches it. So a first pass
-//! changes the triggers that others would release. A trigger that moves to another lane can also get behind the cursor,
+//! changes the triggers that others would unblock. A trigger that moves to another lane can also get behind the cursor,
 //! so the last passes search again. No trigger is changed twice, because only generations from before the preview are
 //! changed, and a change assigns a new one.
 //!
@@ -36,7 +36,7 @@ pub(super) enum BulkPass {
     Only = 0,
     /// Changes only the blocked triggers. A shift to earlier times changes only the unblocked ones instead, because a
     /// blocked trigger that is shifted first would take the concurrency slot of an earlier one. A cancellation repeats
-    /// this pass, because each run leaves the triggers that others still wait for.
+    /// this pass, because each time it leaves the triggers that others still wait for.
     First = 1,
     /// Changes all matching triggers that the earlier passes have left.
     Main = 2,

@@ -27,11 +27,13 @@ const DEBOUNCE_TIMER_PREFIX: &str = "bosingak.debounce-timer.";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum BulkAction {
+    /// Cancels the triggers that have not fired.
     Cancel,
+    /// Cancels triggers even if they have fired.
     Abort,
     /// Moves the due time by this many milliseconds.
     Shift(i64),
-    /// Dead-letters the due triggers of paused topics.
+    /// A *skip*: dead-letters the due triggers of paused topics.
     SkipToDeadLetters,
     Requeue,
     DropDeadLetters,
@@ -178,11 +180,13 @@ impl BulkPlan {
     }
 
     fn effect_on_dead_letter(&self, view: &TriggerView, preview: &PreviewLogPosition) -> BulkEffect {
-        // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation.
+        // A dropped dead letter keeps its state, but leaves the lane. Dead-lettering does not change the generation, so
+        // only the receipt of the trigger's latest change shows whether it became a dead letter after the preview.
         if view.lane.class() != Class::Dead || view.receipt.log_index > preview.applied_index {
             return BulkEffect::Ignore;
         }
-        // Reuse the validation of the single calls, which decides which internal triggers a caller may change.
+        // The calls for a single dead letter decide which internal triggers a caller may change. Reuse their
+        // validation.
         let id = view.id.clone();
         let is_allowed = if self.action == BulkAction::Requeue {
             convert::requeue_command(v1::RequeueDeadLetterRequest { id, ..Default::default() }).is_ok()

@@ -23,6 +23,7 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
     ) -> Result<v1::PreviewBulkResponse, Error> {
         let plan = BulkPlan::new(namespace, message.change.as_ref())?;
         let mut sum = v1::PreviewBulkResponse::default();
+        // Stop after half of the call's time. The caller continues with the page token.
         let time_reserve = call.time_left() / 2;
         loop {
             let page = self.preview_page(&plan, &message, call).await?;
@@ -38,6 +39,8 @@ impl AnyNodeHandler<v1::PreviewBulkRequest> for BulkHandler {
             sum.first.truncate(SAMPLES_MAX);
             if page.next_page_token.is_empty() || call.forwarded || call.time_left() < time_reserve {
                 let next_page_token = page.next_page_token;
+                // Only the last page has these two: the token that ApplyBulk requires, and the past bulk shifts of due
+                // times that may have moved the same triggers.
                 let token = page.token;
                 let earlier_shifts = page.earlier_shifts;
                 return Ok(v1::PreviewBulkResponse { next_page_token, token, earlier_shifts, ..sum });

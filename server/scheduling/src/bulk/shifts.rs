@@ -16,7 +16,8 @@ use super::plan::{BulkAction, BulkPlan};
 use super::token::BulkToken;
 use crate::convert::timestamp_field_from_ms;
 
-/// Records the start of a shift in the first partition, or its end in the last one.
+/// Records the start or the end of a shift. A bulk change goes through the partitions in order, so the first partition
+/// stores the start, and the last one stores the end.
 pub(super) async fn record_start_or_end(
     replica: &Replica,
     plan: &BulkPlan,
@@ -27,7 +28,7 @@ pub(super) async fn record_start_or_end(
         return Ok(());
     }
     let preview = BulkToken::parse_for_plan("token", &message.token, plan)?;
-    // A shift whose preview counted no triggers is not recorded.
+    // The token has an entry for each partition. A shift whose preview counted no triggers in any is not recorded.
     if preview.preview_log_positions.iter().any(|position| position.trigger_count != Some(0)) {
         // Only the parts of the token that identify the preview are stored, so that start and end match.
         let token = BulkToken {

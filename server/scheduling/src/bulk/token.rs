@@ -35,7 +35,7 @@ pub(super) struct BulkToken {
     /// The hash of the namespace and the change.
     #[prost(uint64, tag = "1")]
     pub change_hash: u64,
-    /// The log position of each partition that the preview has reached.
+    /// For each partition that the preview has visited so far, in order, the position of its log at that time.
     #[prost(message, repeated, tag = "2")]
     pub preview_log_positions: Vec<PreviewLogPosition>,
     /// The partition of the next page.
@@ -47,7 +47,7 @@ pub(super) struct BulkToken {
     /// The counts of the earlier pages of a change. Unset in a token that release 0.2.0 returned.
     #[prost(message, optional, tag = "5")]
     pub tally: Option<ChangeTally>,
-    /// The pass of a change over that partition.
+    /// The current pass of a change over `partition`.
     #[prost(enumeration = "BulkPass", tag = "6")]
     pub pass: i32,
     /// Whether that pass has changed a trigger.

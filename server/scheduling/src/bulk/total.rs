@@ -97,7 +97,9 @@ pub(super) fn looks_changed(plan: &BulkPlan, view: &TriggerView, at_preview: &Pr
     has_labels
         && match plan.action {
             BulkAction::Cancel | BulkAction::Abort => has_ended_since,
+            // A dead letter that results from an executor's report names that executor. A skipped one does not.
             BulkAction::SkipToDeadLetters => has_ended_since && view.receipt.executor.is_empty(),
+            // A dropped dead letter keeps its status, but has left the dead lane.
             BulkAction::DropDeadLetters => has_ended_since && view.lane.class() != Class::Dead,
             BulkAction::Shift(_) | BulkAction::Requeue => was_moved_since,
         }

@@ -63,6 +63,7 @@ pub fn debounce_command(mut request: v1::DebounceRequest, zones: &TimeZones) -> 
         .collect_violations_from(validate_schedule(content, zones, ""))?
         .map(|checked| checked.command)
         .unwrap_or_default();
+    // This is the template of the triggers. Apply fills in the namespace, the id and the due time.
     let trigger = Schedule { namespace: String::new(), id: String::new(), when: None, fingerprint: 0, ..content };
     v.into_result(DebounceCall { trigger, quiet_ms, max_wait_ms, request_id })
 }

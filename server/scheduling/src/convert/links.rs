@@ -8,7 +8,7 @@ use proto::v1;
 use scheduler::command::{Concurrency, Links, ParentOptions};
 use scheduler::record::links::PARENT_LABEL;
 
-/// The label that the server adds, so that lists and bulk changes can select the triggers of a key.
+/// The label that the server adds, so that lists and bulk changes can select the triggers of a concurrency key.
 const CONCURRENCY_KEY_LABEL: &str = "concurrency-key";
 
 /// Writes the defaults into a request with links. A retry is recognized by the request's hash, which must be the same
@@ -34,6 +34,7 @@ pub(super) fn take_links(v: &mut Violations, request: &mut v1::ScheduleRequest) 
         depends_on: take(&mut request.depends_on),
         ignore_failed_dependencies: request.ignore_failed_dependencies,
         parent: take(&mut request.parent),
+        // If set, the trigger is a parent. The field has its options, not the ids of its children.
         children: request
             .children
             .map(|settings| ParentOptions { wait_for_dead_letters: settings.wait_for_dead_letters }),

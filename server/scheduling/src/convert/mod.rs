@@ -1,9 +1,12 @@
-//! Converts between the public protocol and the types of the core.
+//! Converts between the public protocol and the types of the crates `scheduler` and `domain`.
 //!
 //! A function that validates a request reports all invalid fields in one `Error::Invalid`.
 //!
-//! `results` converts what executors report into business commands. `fingerprint` recognizes the retry of a Schedule
-//! request, and `rounded_payloads` does so if an old release has rounded the numbers in the original's JSON payload.
+//! - `debounce` converts the call whose repetitions share one trigger, and `transact` the call that changes several
+//!   triggers atomically.
+//! - `results` converts what executors report into business commands.
+//! - `fingerprint` recognizes the retry of a Schedule request, and `rounded_payloads` does so if an old release has
+//!   rounded the numbers in the original's JSON payload.
 
 pub(crate) mod debounce;
 pub(crate) mod deliveries;

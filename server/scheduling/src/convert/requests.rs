@@ -80,6 +80,7 @@ fn validate_schedule_fields(
     let (when, local) = parse_when(&mut v, request.when, zones);
     let priority = parse_priority(&mut v, request.priority);
     let retry = request.retry.map(|retry| parse_retry_policy(&mut v, "retry", &retry));
+    // A trigger that would be delivered later than this is dead-lettered instead. 0 means no limit.
     let skip_when_later_ms = match request.late.and_then(|late| late.skip_when_later_than) {
         Some(requested) => {
             delay_from_proto(&mut v, "late.skip_when_later_than", &requested, DurationBoundsMs(1_000, 30 * DAY_MS))
@@ -174,7 +175,7 @@ pub fn requeue_command(request: v1::RequeueDeadLetterRequest) -> Result<command:
     let mut v = Violations::new();
     let namespace = v.check_namespace_or_default("namespace", namespace);
     v.check_trigger_id("id", &id);
-    // Only the triggers of businesses have an owner.
+    // Only the triggers of businesses belong to a record, such as a gift or an order.
     if domain::triggers::OwningRecordKind::from_trigger_id(&id).is_none() {
         v.reject_internal_id("id", &id);
     } else if let Err(advice) = domain::triggers::check_dead_letter_requeue(&id) {

@@ -20,8 +20,8 @@ const RESULT_TYPE_NAMES: &str = "bosingak.payment.v1.PaymentOutcome, bosingak.pa
 /// The maximum size of a result. A result that does not fit into a log entry could never be committed.
 const RESULT_BYTES_MAX: usize = 128 << 10;
 
-/// Converts the result of a trigger, which must be about the same gift as the trigger. The error states what was
-/// expected.
+/// Converts the message that an executor reported for a business's trigger into the delivery's outcome, which carries
+/// the command to apply. The message must be about the same subject as the trigger. The error states what was expected.
 pub(crate) fn parse_business_result(trigger_id: &str, result: &Any) -> Result<WorkResult, String> {
     if result.value.len() > RESULT_BYTES_MAX {
         return Err(format!("expected at most {RESULT_BYTES_MAX} bytes, got {}", result.value.len()));
@@ -45,7 +45,8 @@ fn result_to_command(result: &Any) -> Result<CommandKind, String> {
             CommandKind::Sent(ReportSent { gift, round, channel: channel_from_proto(channel).into(), provider_id })
         }
         "bosingak.gift.v1.SendLater" => {
-            // `outage` means that the provider is down, so that the round does not count as a failure.
+            // `outage` means that the provider is down, so that the round does not count as a failure. `turn` is the
+            // number of the turn that the report is about, or 0 if it is not given.
             let v1::SendLater { gift, round, error, outage, after_ms, turn } = decode_result(result)?;
             CommandKind::SendLater(SendLater { gift, round, error, outage, after_ms, turn })
         }
@@ -96,6 +97,7 @@ fn decode_result<M: Message + Default>(result: &Any) -> Result<M, String> {
     M::decode(&result.value[..]).map_err(|error| format!("expected a {}: {error}", result.type_url))
 }
 
+/// Returns the command that records the provider's result. `NotReached` means that no request reached the provider.
 fn payment_outcome_to_command(outcome: payment::PaymentOutcome) -> SettlePayment {
     use payment::payment_outcome::Kind;
     let kind = match outcome.kind() {
@@ -113,6 +115,7 @@ fn payment_outcome_to_command(outcome: payment::PaymentOutcome) -> SettlePayment
         error: outcome.error,
         refundable_until: outcome.refundable_until_ms,
         whole_refund_only: outcome.whole_refund_only,
+        // For an unknown outcome: whether the provider still waits for the payment to be confirmed.
         awaits_capture: outcome.awaits_capture,
     }
 }

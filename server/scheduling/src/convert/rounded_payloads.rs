@@ -38,9 +38,11 @@ pub(crate) fn transact_with_rounded_fingerprints(exact: v1::TransactRequest, zon
     Some(command)
 }
 
-/// Encrypts the payload of a series, if its namespace requires that. If the expected version is outdated, the request
-/// can only be a retry, and takes the stored payload if that is the rounded form of its own. Any other request stores
-/// the exact payload.
+/// Encrypts the payload of a series, if its namespace requires that.
+///
+/// A request with an outdated `expected_version` (0 means none) can succeed only as a retry. If the stored payload is
+/// the rounded form of `payload`, it replaces `payload`, so that the retry is recognized. Any other request keeps the
+/// exact payload.
 pub(crate) fn encrypt_series_payload(
     intake: &NamespaceAdmission<'_>,
     leader: LeaderContext<'_>,

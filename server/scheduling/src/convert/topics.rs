@@ -21,6 +21,7 @@ pub fn topic_to_proto(namespace: String, name: String, settings: &TopicSettings,
                 multiplier_percent: retry.multiplier_percent,
                 jitter_percent: retry.jitter_percent_plus_one.saturating_sub(1),
             }),
+            // The settings named `_total` are the limits of all partitions together.
             rate_per_second: Some(settings.rate_per_second_total),
             max_concurrency: Some(settings.concurrency_total),
             retention: ms(settings.retention_ms),

@@ -63,6 +63,8 @@ impl ExecutorHandler {
             result
         });
         let results: Vec<_> = results.collect();
+        // If this node is unfit to serve and every outcome failed as unavailable, fail the whole call. The client then
+        // retries at another node.
         self.node.fitness().fail_batch_if_unfit(results.iter().map(|result| result.error.as_ref()))?;
         Ok(v1::CompleteResponse { results })
     }

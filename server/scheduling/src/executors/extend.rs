@@ -167,7 +167,8 @@ impl ExecutorHandler {
         (trigger.generation == lease.generation.number()).then(|| trigger.topic.into())
     }
 
-    /// Renews the leases of one partition. Returns `None` if no leader responds.
+    /// Renews the leases of one partition. Returns `None` if no leader responds. `not_started` means that their
+    /// handlers have not started, so that the renewal claims no offer.
     async fn renew_in_partition(
         &self,
         number: u32,

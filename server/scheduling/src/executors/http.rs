@@ -1,4 +1,5 @@
-//! `/v1/namespaces/{namespace}/work`: the unary calls of executors.
+//! `/v1/namespaces/{namespace}/work`: the unary calls of executors. Texts such as `"Complete"` name the gRPC method
+//! under which the metrics count a call.
 //!
 //! Their routes are written by hand, because a poll may exceed the call timeout, and all three check the topics of the
 //! caller's API key.
@@ -26,7 +27,8 @@ pub(crate) async fn poll(
     let mut message: v1::PollRequest = body.parse_message()?;
     fill_or_match_path_parameter(&mut message.namespace, &namespace, "namespace")?;
     caller.check_subscription_access(&namespace, &message.topics)?;
-    // End the poll if the caller loses its rights while it waits. Some callers cannot lose them.
+    // End the poll if the caller loses its rights while it waits. The gateway, which checks, limits and audits all
+    // calls, returns `None` for a caller that cannot lose them.
     let revoked = api.gateway.watch_revocation(&caller).unwrap_or_else(|| std::future::pending().boxed());
     let response = tokio::select! {
         biased;

@@ -2,10 +2,12 @@
 //!
 //! - Streams: `service` runs them, `relay` forwards them to a leader, and `responses` encodes their messages.
 //! - Polls: `poll` uses `readiness_watch` and `selection` to find the partitions with work, and `poller` to take it.
+//!   `poll_remote` sends its requests to other nodes, and `poll_failures` records those that fail.
 //! - Other unary calls: `complete` and `extend`. `http` has the routes of these two and of polls.
 //! - `scope` restricts all of them to the topics of the caller's API key.
 //! - `readiness` is the query that waits for work in a partition, and `outputs` prepares jobs' outputs for the log.
 //! - `process` finds the name of the executor process behind a connection.
+//! - `cut_off` makes executors switch to another node while this one cannot reach a partition's leader.
 
 mod complete;
 mod cut_off;

@@ -85,7 +85,7 @@ impl ExecutorHandler {
         output: &mut Bytes,
     ) -> Result<(), Error> {
         let replica = self.node.partition(partition)?.require_local_replica()?;
-        // The intake applies the namespace's settings, here its encryption.
+        // The namespace's settings decide whether outputs are encrypted, like payloads.
         let intake = NamespaceAdmission::for_namespace(&self.node, &replica, &lease.namespace).await?;
         intake.encrypt_payload_if_configured(&lease.id, output)?;
         *output = self.output_budgets.charged_copy(partition, output)?;

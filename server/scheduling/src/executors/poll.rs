@@ -41,7 +41,8 @@ const FAN_OUT_MAX: usize = 32;
 const GATHER_TIME_MAX: Duration = Duration::from_millis(250);
 /// A poll with a shorter `wait` may end before the watch reports work that was already due at its start.
 const WATCH_DELAY_MAX: Duration = Duration::from_millis(100);
-/// The interval at which a poll asks all partitions if its watch is not running.
+/// The interval at which a poll asks all partitions if its watch receives no hints, because the node has too many
+/// watches.
 const UNWATCHED_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ExecutorHandler {
@@ -66,6 +67,7 @@ impl ExecutorHandler {
         // A node is cut off if it cannot reach the leaders.
         self.poll_rejector.reject_alternately_if_cut_off(&self.node)?;
         let wait = capped_wait(wait.map_or(0, |wait| wait.as_millis()));
+        // The worker's description of itself, with which a dispatcher opens a session.
         let hello = Hello {
             executor: message.executor.into(),
             namespace,
@@ -224,6 +226,7 @@ impl LongPoll {
         match wakeup {
             Some(Wakeup::Served(work)) => self.add_part(work.into()),
             Some(Wakeup::AskPartition(partition)) => self.selection.woken_for_partition = Some(partition),
+            // The wait ended without a wakeup, so the selection starts over.
             None => self.selection = PartitionSelection::new(self.poller.handler.node.partitions().len()),
         }
     }

@@ -1,5 +1,6 @@
-//! A poll's request to another node. It is a `Work` stream whose only request is a `Hello`. The other node responds
-//! with a `Welcome` and the waiting deliveries, and ends the stream.
+//! An executor's poll may need work from another node. The request to that node is a `Work` stream whose only message
+//! is a `Hello`, which names the executor. The other node accepts it with a `Welcome`, sends the waiting deliveries,
+//! and ends the stream.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -90,6 +90,7 @@ impl Poller {
 
     /// Returns the hello for another node.
     fn remote_hello(&self, partition: u32, in_flight_max: u32, bytes_max: usize) -> v1::Hello {
+        // `Polled` marks the hello as that of a poll.
         let polled = v1::Polled {
             executor: self.hello.executor.to_string(),
             bytes_max: bytes_max as u32,

@@ -19,7 +19,7 @@ pub(super) struct AwaitReadinessQuery {
     pub namespace: String,
     #[prost(string, repeated, tag = "2")]
     pub topics: Vec<String>,
-    /// See [`encode`].
+    /// The readiness that the asking node last saw, as the number from [`encode`].
     #[prost(uint32, tag = "3")]
     pub known_readiness: u32,
     #[prost(uint32, tag = "4")]

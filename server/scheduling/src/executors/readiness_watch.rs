@@ -44,7 +44,7 @@ const WAKE_AGAIN_DELAY_MAX: Duration = Duration::from_millis(100);
 /// while polls ask it for work.
 const WAKE_AGAIN_DELAY_IF_LIMITED: Duration = Duration::from_secs(1);
 /// The workers of a watch count as idle when a poll has waited this long. It is twice the longest time for which a
-/// leader defers an outcome.
+/// leader holds back a reported success, to write it with a later entry.
 const IDLE_AFTER: Duration = Duration::from_millis(100);
 /// The most watches on one node. Polls for further sets of topics ask all partitions at intervals.
 const WATCHES_MAX: usize = 1_024;

@@ -65,6 +65,7 @@ impl ExecutorService for ExecutorHandler {
 
     async fn leaders(&self, request: Request<v1::LeadersRequest>) -> Result<Response<v1::LeadersResponse>, Status> {
         calls::answer_unary_grpc(&self.node, "Leaders", request, async |_, _| {
+            // A node that cannot reach the leaders rejects every second call.
             self.leader_lookup_rejector.reject_alternately_if_cut_off(&self.node)?;
             let leaders = self.node.partitions().iter().map(|partition| {
                 let leadership = partition.raft_group().watch_leadership().borrow().clone();
@@ -122,6 +123,7 @@ impl ExecutorHandler {
         };
         // A `direct` executor connects to leaders itself, so it gets the leader's address instead.
         let may_forward = may_forward && !hello.direct;
+        // A caller that is not restricted to certain namespaces or topics needs no filter.
         if caller.key_scope().is_none() {
             return self.open_session(hello, inbound, may_forward).await;
         }
@@ -260,7 +262,8 @@ pub fn parse_hello(hello: v1::Hello) -> Result<Hello, Error> {
     violations.require((1..=IN_FLIGHT_MAX).contains(&hello.max_in_flight), "max_in_flight", || {
         format!("expected 1 to {IN_FLIGHT_MAX}, got {}", hello.max_in_flight)
     });
-    // `polled` is set only by a node that forwards a poll.
+    // `polled` is set only by a node that forwards a poll. Lost polls are earlier ones whose responses never reached
+    // the executor.
     if let Some(polled) = &hello.polled {
         violations.check_executor_name("polled.executor", &polled.executor);
         super::poll::check_lost_polls(&mut violations, "polled.lost_poll_ids", &polled.lost_poll_ids);

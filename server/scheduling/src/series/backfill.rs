@@ -69,9 +69,10 @@ fn requested_dates(calendar: &RuleWithDaysOff, message: &v1::BackfillRequest, no
     if to <= from || to > plan::latest_searched_time(from) {
         return invalid_to_time("a time after from_time, by at most ten years".into());
     }
-    // The request includes `from` and excludes `to`, but `dates` excludes its start and includes its end.
+    // The request includes `from` and excludes `to`, but `occurrences_after` excludes its start and includes its end.
     let dates = calendar.occurrences_after(from.saturating_sub(1), to - 1).map(|occurrence| occurrence.date);
     let dates: Vec<Date> =
+        // The clock change here is one of the time zone, such as daylight saving time.
         dates.filter(|date| !date.is_rejected_for_clock_change && !date.is_day_off).take(OCCURRENCES_MAX + 1).collect();
     match (dates.iter().find(|date| date.at > now), dates.get(OCCURRENCES_MAX)) {
         (Some(future), _) => invalid_to_time(format!("only past occurrences, and {} is in the future", future.name)),

@@ -41,6 +41,7 @@ pub struct RuleWithDaysOff {
 
 #[derive(Debug)]
 enum Recurrence {
+    /// A date every `step_s` seconds, starting at the Unix time `first_s`.
     Interval { first_s: i64, step_s: i64 },
     Local(Box<LocalRule>),
 }
@@ -54,7 +55,7 @@ struct LocalRule {
     start: DateTime,
     /// How to resolve a local time that a clock change skips or repeats.
     policy: Policy,
-    /// Whether the rule runs in both passes of a repeated hour.
+    /// Whether the rule matches every hour of the day. It then runs in both passes of a repeated hour.
     runs_every_hour: bool,
 }
 
@@ -86,13 +87,14 @@ pub enum ClockChange {
 }
 
 impl RuleWithDaysOff {
-    /// Parses a rule. The error names the invalid field of `series`. Add its holidays with
+    /// Parses a rule. The error names the invalid field of the request's `series`. Add its holidays with
     /// [`with_named_calendars`](Self::with_named_calendars).
     pub fn from_rule(rule: &Rule, zones: &TimeZones) -> Result<RuleWithDaysOff, Error> {
         let invalid_rule = |text: String| Error::invalid(format!("series.{}", rule.schedule_field_name()), text);
         let zone = match rule.zone.as_str() {
             "" if rule.every_s > 0 => TimeZone::UTC,
             "" => return Err(Error::invalid("series.time_zone", "expected an IANA name such as \"Asia/Seoul\"")),
+            // `find_zone` returns the canonical name and the zone.
             name => zones.find_zone(name).map_err(|error| Error::invalid("series.time_zone", error.to_string()))?.1,
         };
         let policy = Policy::try_from(rule.clock_change).unwrap_or(Policy::Compatible);
@@ -395,7 +397,7 @@ fn offset_range(zone: &TimeZone, at_s: i64) -> (i64, i64) {
 }
 
 /// An iterator over the local times of a rule. Near a clock change their timestamps are out of order, so each waits in
-/// `resolved` until no later local time can precede it.
+/// `pending_occurrences` until no later local time can precede it.
 #[derive(Clone)]
 struct LocalTimeWalk<'a> {
     rule: &'a LocalRule,

@@ -36,7 +36,7 @@ pub fn parse_settings(requested: v1::Series, zones: &TimeZones) -> Result<Settin
     let mut v = Violations::with_prefix("series.");
     // Over HTTP, the path of a series with this id would be that of the preview call.
     v.require(requested.id != "preview", "id", || "expected an id other than \"preview\", which is reserved".into());
-    // The policy for a date that is found late.
+    // The policy for a date that was missed: the series reaches it too late.
     let missed = match v1::Missed::try_from(requested.missed) {
         Ok(v1::Missed::Unspecified | v1::Missed::Latest) => MissedDatePolicy::Latest,
         Ok(v1::Missed::None) => MissedDatePolicy::Never,
@@ -80,12 +80,13 @@ pub(super) fn validated_rule_from_proto(requested: &v1::Series, zones: &TimeZone
         Ok(_) if !matches!(requested.rule, Some(RuleKind::Cron(_))) => {
             v.push("cron_dialect", "expected only with cron")
         }
-        // The text has the same meaning without a dialect. Store none, so that the series equals one put by release
+        // The text has the same meaning without a dialect. Store none, so that the series equals one stored by release
         // 0.2.0.
         Ok(CronDialect::Unix) if means_same_in_release_0_2(&rule.cron, requested.cron_dialect) => {}
         Ok(dialect) => rule.dialect = dialect.into(),
         Err(_) => v.push("cron_dialect", "expected UNIX, SPRING or QUARTZ"),
     }
+    // A cron text such as `rate(5 minutes)` or `@every 5m` is stored as an interval.
     match cron::parse_interval_seconds(&rule.cron) {
         None => {}
         Some(Ok(every_s)) if (1..=INTERVAL_S_MAX).contains(&i64::from(every_s)) => {
@@ -161,7 +162,7 @@ fn check_template(requested: v1::Template) -> Result<WorkTemplate, Error> {
     v.into_result(template)
 }
 
-/// Converts a series to its message. Putting that message again changes nothing.
+/// Converts a series to its message. Sending that message back in PutSeries changes nothing.
 pub(super) fn series_to_proto(
     series: Series,
     snapshot: CalendarSnapshot,

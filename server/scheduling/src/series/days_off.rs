@@ -57,7 +57,7 @@ pub(super) struct DaysOff {
     pub snapshot: CalendarSnapshot,
 }
 
-/// What a series does on one day.
+/// What a series does on one day. A `note` explains to the user why occurrences move or do not run.
 #[derive(Clone, Debug)]
 pub(super) enum DayPlan {
     /// It runs its own occurrences.
@@ -92,8 +92,8 @@ impl DaysOff {
         listed.or_else(|| is_weekend.then(|| format!("{date} is a {:?}", day.weekday())))
     }
 
-    /// Returns what happens on a day, or `None` if nothing does. `matches` tests the days of the rule, and
-    /// `is_too_early` whether the series can no longer run on a day.
+    /// Returns what happens on a day, or `None` if nothing does. `matches` returns whether the rule has occurrences on
+    /// a day, and `is_too_early` whether the series can no longer run on it.
     pub fn plan_for_day(
         &self,
         day: Date,
@@ -202,7 +202,7 @@ pub(super) fn parse_days_off(v: &mut Violations, requested: &v1::Series, is_inte
     Some(series::DaysOff { calendars, weekend_bits: weekend?, policy: policy.into() })
 }
 
-/// Checks the id of a calendar, which must be valid at every feature level.
+/// Checks the id of a calendar. It has the syntax of the series ids that every feature level accepts.
 pub(super) fn check_calendar_id(v: &mut Violations, field: &str, id: &str) {
     v.require(domain::tag_id::is_valid_at_every_level(id), field, || {
         format!("expected 1 to 64 characters of [A-Za-z0-9._-], got {}", quote_value(id))

@@ -51,7 +51,8 @@ fn means_midnight(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date,
     (is_only_occurrence || is_undone) && series.excluded_dates.iter().all(|date| date.name != day.to_string())
 }
 
-/// Returns the exclusion of a whole day. A day without occurrences is rejected, because it is probably a mistake.
+/// Returns the exclusion of a whole day: a `Date` whose name has no time. A day without occurrences is rejected,
+/// because it is probably a mistake.
 fn day_exclusion(series: &Series, calendar: &RuleWithDaysOff, day: civil::Date, undo: bool) -> Result<Date, Error> {
     let name = day.to_string();
     let (_, last) = calendar.first_and_last_ms(day);
@@ -92,7 +93,7 @@ fn find_named_date(series: &Series, calendar: &RuleWithDaysOff, text: &str) -> R
     };
     let occurrence =
         dates_near(at).chain(dates_near(moved_at)).chain(series.excluded_dates.iter().cloned()).find(is_named);
-    // A moved occurrence is also known by the local time at which it runs.
+    // A moved occurrence is also known by the local time at which it runs. It has a note on the day off that moved it.
     let moved_here = || dates_near(at).find(|date| date.at == at && !date.day_off_note.is_empty());
     occurrence.or_else(moved_here).ok_or_else(|| not_an_occurrence(calendar, at, text))
 }

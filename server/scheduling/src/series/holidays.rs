@@ -14,8 +14,8 @@ use super::elections;
 /// The years whose holidays are known.
 pub(super) const KNOWN_YEARS: RangeInclusive<i16> = 2000..=*lunar::SUPPORTED_YEARS.end();
 
-/// Returns the Korean name of the public holiday on this day, or `None` outside the years 2000 to 2100. The names of
-/// two holidays on one day are joined by a comma.
+/// Returns the Korean name of the public holiday on this day, or `None` if it is no holiday or is outside the years
+/// 2000 to 2100. The names of two holidays on one day are joined by a comma.
 pub(super) fn korean_holiday_name(day: Date) -> Option<String> {
     static NAMES: LazyLock<BTreeMap<Date, String>> = LazyLock::new(|| KNOWN_YEARS.flat_map(holidays_in_year).collect());
     NAMES.get(&day).cloned()

@@ -1,4 +1,4 @@
-//! The calls that put, read, pause, resume and delete a series.
+//! The calls that put (create or replace), read, pause, resume and delete a series.
 
 use domain::series::{self, Command, CommandKind, Resume, Rule, Series, SeriesBusiness};
 use node::admission::NamespaceAdmission;
@@ -34,6 +34,7 @@ impl LeaderHandler<v1::PutSeriesRequest> for SeriesHandler {
         let intake = NamespaceAdmission::for_namespace(&self.node, leader.replica, leader.namespace).await?;
         intake.check_topic_not_reserved("series.trigger.topic", &settings.template.topic).await?;
         let payload = &mut settings.template.payload;
+        // The version identifies a retry, which may have to reuse the stored payload.
         crate::convert::rounded_payloads::encrypt_series_payload(
             &intake,
             leader,
@@ -105,6 +106,7 @@ impl PagedList for SeriesList {
         for series in series::list(source.rows, &self.namespace, after, limit)? {
             let id = series.id.clone();
             let snapshot = CalendarSnapshot::read(source.rows, &self.namespace, &series.settings.rule)?;
+            // `Some`: this list has no filter, so every scanned row is an item.
             page.push((
                 id,
                 Some(convert::series_to_proto(series, snapshot, source.replica, &self.namespace, self.now_ms)),
@@ -149,6 +151,7 @@ impl LeaderHandler<v1::ResumeSeriesRequest> for SeriesHandler {
         leader: LeaderContext<'_>,
         message: v1::ResumeSeriesRequest,
     ) -> Result<v1::ResumeSeriesResponse, Error> {
+        // With `catch_up`, the dates during the pause count as missed dates, instead of being ignored.
         let resume = CommandKind::Resume(Resume { catch_up: message.catch_up });
         let (series, replayed) = self.change_series(leader, message.id, resume).await?;
         Ok(v1::ResumeSeriesResponse { series, replayed })

@@ -4,8 +4,15 @@
 //! A *series* is a recurring schedule, and a *date* is one of its occurrences. [`RuleWithDaysOff`] is a parsed rule,
 //! which calculates the dates. The *named calendars* that callers manage list its days off.
 //!
-//! [`plan`] builds the leader's commands from a series and its calendar. `work` runs a series manually and aborts its
-//! pending triggers. `times` formats the names of dates, and parses the times that callers give.
+//! - `calendar` calculates the dates of a rule, and `days_off` decides what happens on each day. `upcoming` lists the
+//!   dates of the near future.
+//! - `named_calendars` handles CalendarService. `calendar_sync` copies calendars from partition 0 to the others, and
+//!   `calendar_expiry` warns when a series is about to outlast its calendar.
+//! - [`plan`] builds the leader's commands from a series and its calendar, and `timers` completes the timers.
+//! - `manage` creates, updates, reads, pauses and deletes a series. `backfill` schedules its past dates, `exclude`
+//!   skips a date or a day, and `work` runs it manually and aborts its pending triggers.
+//! - `health` warns of series that keep skipping dates, because an earlier trigger has not ended.
+//! - `times` formats the names of dates, and parses the times that callers give.
 
 mod backfill;
 mod calendar;

@@ -105,6 +105,7 @@ impl LeaderHandler<v1::GetCalendarRequest> for SeriesHandler {
             .replica
             .read_linearizable(|rows| calendar::get_or_empty(rows, leader.namespace, &message.id))
             .await?;
+        // A calendar that was never created also counts as deleted, unless it is the built-in one.
         if stored.is_deleted {
             // 0 is the partition that owns the calendars.
             return Err(not_found(0, "calendar"));
@@ -208,6 +209,7 @@ impl Query for AwaitCalendarVersionQuery {
     type Response = ();
 
     async fn run(&self, replica: &Replica) -> Result<(), Error> {
+        // The key is a namespace and a pseudo id, which are notified when any calendar changes.
         let mut copies =
             replica.published_state().business_record_watchers().watch(CHANGES_WATCH_KEY.0, CHANGES_WATCH_KEY.1);
         while replica.small_read_local(|rows| calendar::get_or_empty(rows, &self.namespace, &self.id))?.version

@@ -1,7 +1,10 @@
 //! Builds the leader's commands from a series, its calendar and the current time. Nothing here reads rows or a clock.
 //!
-//! A *date* is one occurrence of a series: a name such as `2027-02-14T09:00`, and its timestamp. The *revision* of a
-//! series grows with every change that invalidates calculated dates, so that an outdated command can be recognized.
+//! A [`Date`] has a name, such as `2027-02-14T09:00`, and a timestamp, `at`. A *clock change* is a change of the time
+//! zone's offset, as for daylight saving time.
+//!
+//! Commands carry the *revision* of the series, which grows with every change that invalidates calculated dates, and
+//! the number of changes of the namespace's calendars. So an outdated command can be recognized.
 
 use domain::series::{
     Advance, Date, MissedDatePolicy, MoveNextDate, NOT_RUN_LIST_MAX, NotRunDate, NotRunReason, Put, Series, Settings,
@@ -13,8 +16,8 @@ use super::calendar::{Occurrence, RuleWithDaysOff};
 
 /// A date counts as missed if it is handled more than this long after its due time.
 const MISSED_AFTER_MS: u64 = 60_000;
-/// The maximum number of missed dates that run in a row under the policy that runs them all, [`Missed::All`]. Of the
-/// rest, only the newest runs.
+/// The maximum number of missed dates that run in a row under the policy that runs them all, [`MissedDatePolicy::All`].
+/// Of the rest, only the newest runs.
 const CATCH_UP_RUNS_MAX: u32 = 1_000;
 /// The maximum number of dates that one command skips. The next command continues from there.
 const SKIPPED_DATES_MAX: usize = 1_000;
@@ -24,7 +27,7 @@ pub(super) fn latest_searched_time(now: u64) -> u64 {
     now.saturating_add(SCHEDULING_HORIZON.as_millis())
 }
 
-/// Returns the command that gives a series these settings. `calendar` must be that of their rule.
+/// Returns the command that creates or changes a series with these settings. `calendar` must be that of their rule.
 pub fn put_command(settings: Settings, expected_version: u64, calendar: &RuleWithDaysOff, now: u64) -> Put {
     // `true`: the series starts now, so a day off cannot move a date to an earlier time than that.
     let next = calendar.walk_dates(now, latest_searched_time(now), true).next().map(|occurrence| occurrence.date);

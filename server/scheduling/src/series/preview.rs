@@ -50,11 +50,12 @@ impl AnyNodeHandler<v1::PreviewSeriesRequest> for SeriesHandler {
         }
         let after = match message.from_time.as_str() {
             "" => self.node.current_time().as_millis(),
+            // Dates are searched strictly after this time, and `from_time` itself must be included.
             text => calendar.resolve_time(times::parse_time("from_time", text)?).saturating_sub(1),
         };
         let stored_status = series.status.unwrap_or_default();
-        // A new rule that is previewed from now shows what storing it would do: no date can move from a day off into
-        // the past.
+        // A rule may move a date from a day off to an earlier day, but a new series runs nothing in the past. The
+        // preview of a new rule from now must match that, so it shows such a date as a day off.
         let is_series_start = !is_stored && message.from_time.is_empty();
         let occurrences: Vec<_> = deadline::run_blocking(|| {
             let dates = calendar.walk_dates(after, plan::latest_searched_time(after), is_series_start).take(count);

@@ -1,4 +1,4 @@
-//! The status of a series as callers see it, and the messages of its occurrences.
+//! The status of a series as callers see it, and the conversion of its occurrences to protobuf messages.
 
 use domain::series::{self, Date, NotRunReason, Series, State};
 use proto::series::v1;
@@ -11,7 +11,7 @@ use crate::convert::timestamp_field_from_ms;
 /// The number of upcoming occurrences in a status.
 const UPCOMING_COUNT: usize = 3;
 
-/// Returns the status of a series. `calendar` is `None` if this node cannot calculate its dates.
+/// Returns the status of a series. `rule` is `None` if this node cannot calculate its dates.
 pub(super) fn series_status(series: &Series, calendar: Option<&RuleWithDaysOff>, now: u64) -> v1::SeriesStatus {
     let state = match series.state() {
         State::Active => v1::SeriesState::Active,
@@ -56,7 +56,8 @@ fn add_upcoming(status: &mut v1::SeriesStatus, series: &Series, calendar: Option
         return;
     };
     let upcoming = plan::next_runs(series, calendar, now, UPCOMING_COUNT);
-    // The stored date is that of the timer. With days off, it lags briefly behind a change of a calendar.
+    // The timer was set for the stored date. With days off, that date lags briefly behind a change of a holiday
+    // calendar, so the calculated date is used.
     let stored =
         stored.filter(|date| series.settings.rule.days_off.is_none() && plan::will_run(series, calendar, date));
     status.next =

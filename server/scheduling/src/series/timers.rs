@@ -61,6 +61,7 @@ fn complete_timer(
         Some(series) => match cache.get_or_load(node, replica, namespace, &series.settings.rule) {
             Ok(calendar) => plan::advance_command(&series, calendar, replica.current_time().as_millis()),
             Err(error) => {
+                // `Fail` dead-letters this timer, and apply then schedules a new one.
                 tracing::error!(namespace, series = id, %error, "cannot calculate the dates of a series; next try in a minute");
                 return WorkResult::Fail { error: validate::truncate_error(error.to_string()) };
             }

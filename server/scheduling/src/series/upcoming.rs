@@ -11,7 +11,7 @@ use super::calendar::RuleWithDaysOff;
 use super::days_off::CalendarSnapshot;
 use super::plan;
 
-/// Active series of one namespace that differ in nothing but their ids and payloads.
+/// Active series of one namespace that are equal in the fields that `series` keeps.
 #[derive(Clone, prost::Message)]
 pub(crate) struct SeriesGroup {
     /// Only the rule, the overlap policy, the topic, the priority and the exclusions are set.
@@ -33,7 +33,7 @@ pub(crate) fn read_series_groups(
     let mut groups = BTreeMap::new();
     series::for_each(rows, |namespace, series| {
         let next = series.next_date.as_ref().map_or(0, |next| next.at);
-        // A buffered date waits for the previous date's work to end. `next` is 0 if no next date is stored.
+        // `next_due_ms` is 0 if no next date is stored.
         let is_overdue = series.date_awaiting_previous_work.is_some()
             || series.due_date_of_previous_rule.is_some()
             || (1..=now).contains(&next);
@@ -69,7 +69,7 @@ pub(crate) fn occurrence_timestamps(
     while let Some(first) = calendar.occurrences_after(after, until).next().map(|first| first.date) {
         let last = calendar.first_and_last_ms(calendar.day_of(first.at)).1.clamp(first.at, until);
         match calendar.regular_day_timestamps(first.at, last) {
-            // The whole day is off or excluded. The `name` of an exclusion is its local time, or only a day.
+            // The whole day is off or excluded. An exclusion's `local_time` may be only a day, such as `2027-02-14`.
             Some(_)
                 if first.is_day_off
                     || series.excluded_dates.iter().any(|day| calendar.belongs_to_day(&first, &day.name)) => {}
@@ -77,7 +77,7 @@ pub(crate) fn occurrence_timestamps(
                 series.excluded_dates.iter().for_each(|date| day.retain(|at| *at != date.at));
                 timestamps.append(&mut day);
             }
-            // A clock change or a moved day makes this day irregular, so check each date.
+            // The clocks change on this day, or dates were moved because of a day off. So check each date.
             None => {
                 let day = calendar
                     .occurrences_after(after, last)

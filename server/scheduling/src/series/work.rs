@@ -1,4 +1,5 @@
-//! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences.
+//! Runs a series manually, and aborts its pending *work*: the triggers that it has created for its occurrences. An
+//! abort cancels a trigger even if it has fired.
 
 use domain::series::{self, Command, CommandKind, RunNow, RunResult, SeriesBusiness};
 use node::admission::NamespaceAdmission;

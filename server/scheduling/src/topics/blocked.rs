@@ -1,4 +1,4 @@
-//! Warnings about triggers that their links have blocked for a day.
+//! Warnings about triggers that their links still block a day after their due time.
 
 use std::collections::BTreeMap;
 

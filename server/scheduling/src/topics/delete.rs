@@ -85,7 +85,7 @@ pub(super) struct TopicReferences {
     /// Whether the topic or a series for it exists.
     #[prost(bool, tag = "1")]
     exists: bool,
-    /// The version and the stamp of the stored topic, also if it is deleted.
+    /// The version of the topic's settings. It and `pause_stamp` are also reported for a deleted topic.
     #[prost(uint64, tag = "2")]
     settings_version: u64,
     #[prost(uint64, tag = "3")]

@@ -17,11 +17,13 @@ use super::metrics::choose_topics_to_name;
 
 /// A partition that takes longer is left out of this scrape.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Topics that a gauge reports by name, in each partition. The rest are combined as `other`.
+/// The most topics that a gauge reports by name in each partition: the largest ones of each namespace. The rest are
+/// combined as `other`.
 const NAMED_TOPICS_MAX: usize = 50;
 
 /// The values of the label `cause`. `Grace` is a new leader's wait for executors to report their leases. `Undecided`
-/// means that too many outcomes wait for their commit.
+/// means that too many outcomes wait for their commit. `Queued` means that another topic was served first, or that the
+/// rows have not been read yet.
 const WAIT_CAUSE_LABELS: [(WaitCause, &str); 8] = [
     (WaitCause::NoExecutor, "no_executor"),
     (WaitCause::NoCredit, "no_credit"),
@@ -131,7 +133,7 @@ async fn read_delivery_counts(partition: &Partition, now: Timestamp) -> Option<(
     Some((partition.number(), delivery))
 }
 
-/// Writes the current gauge for each topic of a partition whose value is not zero.
+/// Adds a sample to the gauge that was begun last, for each topic of a partition whose value is not zero.
 fn write_topic_values(
     page: &mut MetricsPage,
     partition: u32,

@@ -27,6 +27,7 @@ type Labels = Vec<(&'static str, String)>;
 
 pub async fn write_metrics(page: &mut MetricsPage, node: &Node) {
     let replicas: Vec<Replica> = node.partitions().iter().filter_map(Partition::usable_replica).collect();
+    // The filter `|_| true` selects all topics.
     let queries: Vec<_> = replicas
         .iter()
         .map(|replica| tokio::time::timeout(REPLICA_TIMEOUT, counts::topics_with_trigger_counts(replica, |_| true)))

@@ -1,7 +1,8 @@
 //! The calls about topics and namespaces: settings, pauses, deletion and backlogs.
 //!
-//! `activity` has a topic's recent figures, and `delivery` the state of delivery as a leader knows it. `warnings`
-//! reports limits that are half used, and triggers that have long been `blocked`.
+//! `activity` has a topic's recent completions, failures and backlog, `counts` its numbers of triggers, and `delivery`
+//! the state of delivery as a leader knows it. `warnings` reports limits that are half used, and triggers that have
+//! long been `blocked`.
 
 pub(crate) mod activity;
 pub(crate) mod backlog;

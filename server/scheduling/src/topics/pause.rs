@@ -9,9 +9,10 @@
 //!
 //! A partition keeps the pause or resume with the highest stamp, and the other settings with the highest version.
 //!
-//! A partition can miss a pause, so nodes compare the newest stamps of their replicas every 2 s. A leader that is new,
-//! or whose process was frozen, stores the missing pauses with the time of its previous entry. The watermark thus does
-//! not advance, and nothing fires, before the pause applies.
+//! A partition can miss a pause, so nodes compare the newest stamps of their replicas every 2 s, and keep the newest
+//! pauses and resumes in `known_pauses`. A leader that is new, or whose process was frozen, stores the missing pauses
+//! with the time of its previous entry. The watermark thus does not advance, and nothing fires, before the pause
+//! applies.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::time::Duration;
@@ -87,7 +88,8 @@ impl AnyNodeHandler<v1::PauseDeliveryRequest> for TopicHandler {
             Break(response) => return Ok(response),
             Continue(decision) => decision,
         };
-        // `outstanding` counts the triggers that executors still hold. `unconfirmed` lists partitions.
+        // `outstanding` counts the triggers that executors still hold. `unconfirmed` lists the partitions that have not
+        // confirmed the pause.
         let (outstanding, unconfirmed) = self.store_and_confirm_pause(&request, &decision).await;
         decision.check_stored_anywhere(&self.node)?;
         let topic = Some(self.topic_after_pause_change(namespace, &message.name, &unconfirmed, call).await?);
@@ -185,6 +187,7 @@ impl<'a> PauseRequest<'a> {
     /// unless a new one is given.
     fn stamped_after(&self, before: SetPause, now: Timestamp) -> SetPause {
         let api_key_id = self.call.api_key_id().to_owned();
+        // `since` is the start time in milliseconds. A pause without one counts as new.
         let pause = self.pause_reason.clone().map(|reason| match before.pause.filter(|before| before.since > 0) {
             Some(before) if reason.is_empty() => before,
             Some(before) => Pause { reason, api_key_id, ..before },

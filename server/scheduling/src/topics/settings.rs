@@ -28,7 +28,7 @@ use crate::convert;
 
 /// The longest lateness target, which is how late a topic's triggers may be delivered: a day.
 const LATENESS_TARGET_MS_MAX: u64 = 86_400_000;
-/// The time that a partition has to report a topic. Other changes of topics wait meanwhile.
+/// The time that a partition has to report whether it has a topic. Other changes of topics wait meanwhile.
 const TOPIC_SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl LeaderHandler<v1::GetTopicRequest> for TopicHandler {
@@ -233,6 +233,8 @@ impl TopicHandler {
     }
 
     /// Counts the triggers of a topic in all partitions. An empty `name` means every topic of the namespace.
+    /// `unresponsive` lists the partitions that have already failed to respond in this call, whose leaders are not
+    /// awaited again.
     async fn count_triggers_in_all_partitions(
         &self,
         namespace: &str,
@@ -296,6 +298,7 @@ impl TopicHandler {
         let mut topic = convert::topic_to_proto(namespace.into(), name.into(), &settings, version);
         topic.counts = Some(totals.topics.get(name).copied().unwrap_or_default());
         topic.unconfirmed.clone_from(&totals.unconfirmed_partitions);
+        // A pause of all namespaces counts too. Internal topics and alerts are exempt from both kinds of pause.
         let namespace_pause =
             self.namespace_whose_pause_applies(namespace)?.filter(|_| record::namespace_pause_applies_to(name));
         topic.pause = pause::effective_pause(&settings, namespace_pause);

@@ -52,7 +52,8 @@ pub async fn topic_warnings(node: &Node) -> Vec<String> {
     warnings
 }
 
-/// Returns the warnings about the fullest partition for each limit.
+/// Returns the warnings about three limits of a partition: topics per namespace, all topics, and namespaces. Each is
+/// checked in the partition that is closest to it.
 fn partition_warnings(partitions: &[TopicsPerNamespace]) -> Vec<String> {
     let mut fullest = BTreeMap::<&str, u32>::new();
     for (namespace, count) in partitions.iter().flat_map(|sizes| &sizes.counts_by_namespace) {

@@ -1,4 +1,5 @@
-//! Control over triggers that have fired: Abort and RetryNow.
+//! Abort stops a trigger that has fired, or cancels one that has not. RetryNow ends a trigger's wait for its next
+//! attempt.
 
 use bytes::Bytes;
 use node::error::{Error, unexpected_reply};

@@ -60,6 +60,7 @@ fn step_and_span(v: &mut Violations, message: &v1::ForecastRequest) -> (Delay, D
     let span =
         requested("span", message.span).unwrap_or(Delay::from_millis(step.as_millis().saturating_mul(DEFAULT_STEPS)));
     let format_delay = |delay: Delay| format_millis(delay.as_millis());
+    // This grid only validates the step and the span, so any start will do.
     match ForecastGrid::new(Timestamp::MIN, step, span) {
         Ok(_) => {}
         // `delay_from_proto` has already reported the zero.

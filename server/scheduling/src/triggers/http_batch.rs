@@ -35,6 +35,7 @@ pub(crate) async fn schedule(
     let parsed_items = read_items::<v1::BatchScheduleRequest, v1::ScheduleRequest>(&body, &uri)?;
     let (items, problems) = check_items(parsed_items, &caller, namespace, |item| &mut item.namespace)?;
     let message = v1::BatchScheduleRequest { items };
+    // The audit entry also counts the invalid items, which are missing from `message`.
     audit.write_batch_entry(&message, problems.iter().flatten().count()).await;
     message.items.iter().try_for_each(|item| caller.check_may_schedule(item))?;
     let mut results = Vec::new();
@@ -84,7 +85,7 @@ pub(crate) async fn cancel(
     write_results(problems, results, &uri, &headers)
 }
 
-/// Reads a batch. An item that cannot be read does not fail the others.
+/// Reads the batch request `B`, whose items have the type `I`. An item that cannot be read does not fail the others.
 fn read_items<B: Name, I: Name + Default>(body: &JsonBody, uri: &Uri) -> Result<Vec<Result<I, JsonError>>, Problem> {
     if uri.query().is_some_and(|query| !query.is_empty()) {
         return Err(Problem::invalid_field("query", "expected no query parameters: put the fields into each item"));

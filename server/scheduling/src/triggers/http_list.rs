@@ -102,6 +102,7 @@ pub(crate) async fn list(
     let handle = move |message: v1::ListRequest, call: CallContext| {
         call.spawn_with_deadline(async move { handler.handle_on_any_node(&namespace, message, call).await })
     };
+    // The metrics count this call under the name of the gRPC method, "List".
     let page = api
         .answer_within_deadline("List", deadline, message, handle)
         .await

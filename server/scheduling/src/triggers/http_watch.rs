@@ -42,12 +42,14 @@ pub(crate) async fn watch(
     // An old cursor makes the watch list the triggers again. It must not be rejected: an EventSource never reconnects
     // after a status other than 200.
     let prepared = prepared.without_stale_cursor().await;
+    // An error event in the stream names this path.
     let path = format!("/v1/namespaces/{}/watch", prepared.namespace());
     // `None`: no separate first event precedes those of the stream.
     Ok(api.event_stream_response(path, None, permit.attach_to(prepared.start_stream()), to_event))
 }
 
 fn to_event(change: v1::WatchResponse) -> Event {
+    // Each trigger that matches at the start is `listed`, and one `synced` event ends that list.
     let name = match change.kind() {
         v1::WatchEventKind::Listed => "listed",
         v1::WatchEventKind::Synced => "synced",

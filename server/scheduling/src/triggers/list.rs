@@ -18,7 +18,7 @@ use super::service::parse_states;
 /// The length of a page token for the beginning of a partition: the partition's number in hex, without a cursor.
 const PARTITION_START_TOKEN_CHARS: usize = 8;
 
-/// The length of the longest error that is stored.
+/// The length of the longest error text that is stored for a failed attempt.
 const ERROR_CHARS_MAX: usize = 1_024;
 
 /// Triggers, and the token of the next page.
@@ -54,9 +54,9 @@ impl AnyNodeHandler<v1::ListRequest> for TriggerHandler {
     }
 }
 
-/// Fills a page from one partition after another. `read_part` takes a page size and a token, and reads from the token's
-/// partition. Filling stops if a read ends before the end of its partition, because then the page is full, or the call
-/// has reached its limit of scanned rows.
+/// Fills a page from one partition after another. `read_from_partition` takes a page size and a token, and reads from
+/// the token's partition. Filling stops if a read ends before the end of its partition, because then the page is full,
+/// or the call has reached its limit of scanned rows.
 pub(super) async fn fill_page<F>(
     size: u32,
     mut token: String,
@@ -66,13 +66,13 @@ pub(super) async fn fill_page<F>(
 where
     F: Future<Output = Result<TriggerPage, Error>>,
 {
-    // An invalid size is not reported here. The first `read_part` rejects it, together with any other invalid field.
+    // An invalid size is not reported here. The first read rejects it, together with any other invalid field.
     let mut budget = PageBudget::new(Violations::new().check_page_size("page_size", size));
     let mut page = Vec::new();
     loop {
         let (triggers, next) = read_part(budget.items_left as u32, token.clone()).await?;
         if !triggers.iter().all(|trigger| budget.try_add(trigger)) && !page.is_empty() {
-            // The next page begins with this part.
+            // The triggers of this read do not all fit, so the next page reads them again.
             return Ok((page, token));
         }
         page.extend(triggers);
@@ -145,7 +145,8 @@ pub fn filter_to_query(v: &mut Violations, namespace: String, filter: v1::Trigge
     }
 }
 
-/// Validates the conditions on dead letters. The names of their fields begin with `prefix`.
+/// Validates the conditions on dead letters. The names of their fields begin with `prefix`. An `error_group` is an
+/// error text with `*` in place of ids, addresses, times and long numbers.
 pub(super) fn validate_dead_letter_filter(
     v: &mut Violations,
     prefix: &str,

@@ -22,7 +22,7 @@ use scheduler::time::Timestamp;
 use super::TriggerHandler;
 use super::list::{TriggerPage, filter_to_query};
 
-/// About the most rows that a call reads in all partitions, for a page or for a total.
+/// The approximate limit of the rows that a call reads in all partitions, for a page or for the count of matches.
 pub(super) const SCANNED_ROWS_MAX: usize = 16_000;
 
 /// The start of a page token. The tokens of the default order are hexadecimal, so neither is taken for the other.

@@ -1,7 +1,9 @@
 //! The calls that schedule, change, read and watch triggers and dead letters.
 //!
-//! `service` has the basic calls, such as Schedule, Cancel and Get. `schedule_in_order` handles batches with links,
-//! `total` counts the triggers that match a list's filter, and `watch_reads` has a watch's queries of one partition.
+//! `service` has the basic calls, such as Schedule, Cancel and Get. `schedule_in_order` handles batches with links, and
+//! `transact` changes several triggers atomically. `total` counts the triggers that match a list's filter, and
+//! `forecast` counts triggers by due time. `wait` returns a trigger when it has ended, and `watch_reads` has a watch's
+//! queries of one partition.
 
 pub(crate) mod abort_and_retry;
 pub mod dead_letters;

@@ -50,6 +50,8 @@ impl TriggerHandler {
         Violations::run_checks(|v| v.check_batch_size("items", message.items.len()))?;
         let batch = self.route_items(message.items, call).await?;
         let results = self.schedule_routed(batch, call).await;
+        // If this node is unfit to serve and every item is unavailable, the whole call fails, so that the client
+        // retries it at another node.
         self.node.fitness().fail_batch_if_unfit(results.iter().map(|result| match result {
             Some(ItemResult::Error(error)) => Some(error),
             _ => None,

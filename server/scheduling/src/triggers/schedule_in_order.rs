@@ -140,7 +140,7 @@ impl TriggerHandler {
         remaining: &'a [(usize, ValidatedSchedule)],
         count_max: usize,
     ) -> Vec<&'a Schedule> {
-        /// The size of the tags and lengths around a command in an entry.
+        /// The size of the Protobuf field tags and lengths around a command in an entry.
         const FRAME_BYTES: usize = 8;
         let mut commands = Vec::<&Schedule>::new();
         let mut bytes = 0;

@@ -31,8 +31,9 @@ const ITEMS_PER_READ_MAX: usize = 512;
 
 type ResponsePermit = OwnedPermit<Result<v1::ScheduleStreamResponse, Status>>;
 
-/// The reserved place for the response to an item.
+/// The room in the response channel that is reserved for the response to an item.
 struct ResponseSlot {
+    /// The number that the caller gave the item, which the response repeats.
     sequence: u64,
     permit: ResponsePermit,
     /// Keeps the item counted against the node's memory limit for request bodies until it is answered.

@@ -1,4 +1,5 @@
-//! SchedulerService: schedule, cancel, reschedule, run now, close children, get, and their batches.
+//! SchedulerService: schedule, cancel, reschedule, run now, get, and their batches. `CloseChildren` declares that a
+//! parent trigger has all its children.
 
 use futures::future::join_all;
 use node::admission::NamespaceAdmission;
@@ -101,6 +102,8 @@ impl TriggerHandler {
             v1::BatchCancelResult { result: Some(item) }
         });
         let results: Vec<_> = results.collect();
+        // If all items are unavailable because this node is unfit to serve, fail the whole call, so that the client
+        // retries at another node.
         self.node.fitness().fail_batch_if_unfit(results.iter().map(|item| match &item.result {
             Some(v1::batch_cancel_result::Result::Error(error)) => Some(error),
             _ => None,

@@ -76,6 +76,8 @@ fn total_to_proto(Total { count, is_lower_bound: at_least }: Total) -> v1::ListT
 /// Groups by topic and error.
 type ErrorGroups = BTreeMap<(String, String), v1::ErrorGroup>;
 
+/// Adds a group to the one with the same topic and error. `first` and `last` are the earliest and the latest time at
+/// which one of its triggers became a dead letter.
 fn merge_group(groups: &mut ErrorGroups, addition: v1::ErrorGroup) {
     let sort_key = |time: Option<prost_types::Timestamp>| time.map(|time| (time.seconds, time.nanos));
     let key = (addition.topic.clone(), addition.error.clone());
@@ -108,7 +110,7 @@ impl Query for MatchingTriggerCountQuery {
     async fn run(&self, replica: &Replica) -> Result<v1::ListTotal, Error> {
         let query = ListQuery { current_time: replica.current_time(), ..self.selection.to_query() };
         // The wheel has already counted each lane's triggers that are not due yet. The snapshot has the rows at the
-        // same log index.
+        // same log index. The second result, the list of topics, is not needed.
         let (not_due, _, snapshot) = replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane()).await?;
         let not_due = |lane| not_due.of_lane(lane);
         replica

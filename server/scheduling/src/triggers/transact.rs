@@ -46,7 +46,8 @@ impl TriggerHandler {
             if let Some(TransactChange::Schedule(schedule)) = &mut operation.change {
                 // Rejects a reserved topic, unless the request may be a retry.
                 intake.check_schedule_topic_not_reserved(&format!("operations[{index}].schedule."), schedule).await?;
-                // As with a conditional request, only the state machine can detect the retry of a transaction.
+                // Only the state machine can detect the retry of a transaction, by its fingerprint. So a request that
+                // was first sent before the namespace was sealed must keep the fingerprint of its plain payload.
                 intake.encrypt_conditional_schedule(schedule)?;
                 schedules.push(&*schedule);
             }

@@ -41,7 +41,7 @@ impl LeaderHandler<v1::WaitRequest> for TriggerHandler {
             .await
         };
         tokio::select! {
-            // The term must be read before the call is routed.
+            // `wait_for_term_end` is polled first, because it must read the term before the call is routed.
             biased;
             () = wait_for_term_end(partition) => Err(partition.not_leader_error()),
             () = self.node.lifecycle().wait_until_stopping() => Err(Error::ShuttingDown),

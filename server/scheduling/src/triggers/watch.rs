@@ -1,7 +1,8 @@
 //! Watches triggers: lists the current matches, then sends every change.
 //!
 //! Any node serves a watch, with the queries of `watch_reads`. Replicas apply only committed entries, so no event can
-//! be undone, but a replica may lag slightly.
+//! be undone, but a replica may lag slightly. Each replica buffers its recent changes in memory. A cursor that is older
+//! than that buffer is *stale*.
 //!
 //! A watch's *position* in a partition is the log index and the watermark up to which it has sent the changes. A
 //! *cursor* encodes the positions in all watched partitions, so that a client can resume.
@@ -169,6 +170,7 @@ impl RunningWatch {
             for partition in &self.partitions {
                 self.send_current_matches(partition).await?;
             }
+            // `Synced` marks the end of the listing, and carries no trigger.
             self.send(v1::WatchEventKind::Synced, None).await;
         }
         // The queries run as separate tasks. Otherwise, while this task waits for a slow client, their responses would
@@ -305,6 +307,7 @@ async fn next_changes(
 /// Runs a query of a watch that has started. It waits for a partition that has no leader, because nothing changes there
 /// meanwhile. It fails if a replica here has halted, or if this node has left the cluster.
 async fn query_with_retry<Q: Query>(node: &Node, partition: &Partition, query: &Q) -> Result<Q::Response, Error> {
+    // A replica that has halted cannot be read, but its Raft group still counts it.
     let is_local_replica_closed = || partition.local_replica().is_none() && !partition.raft_group().has_no_replica();
     loop {
         match node.query_partition(partition, query, CallContext::with_timeout(READ_TIMEOUT)).await {

@@ -193,11 +193,11 @@ impl Query for WaitForChangesQuery {
         let mut position = self.after;
         loop {
             let applied = WatchPosition::from(*progress.borrow_and_update());
-            // A cursor may come from a replica that was ahead of this one.
+            // The watch's position may come from a replica that was ahead of this one.
             if applied.index > position.index {
                 let ids = reader.changed_ids(position, applied);
-                // A replica that was removed meanwhile has lost its changes. Report the removal, and not a stale
-                // cursor.
+                // A replica that was removed meanwhile has lost its changes. Report the removal, and not `StaleCursor`,
+                // which means that the watch cannot continue from its position.
                 replica.check_open()?;
                 let changes = ChangedIds { ids: ids?, position: applied };
                 if self.is_remote && changes.encoded_len() > RESPONSE_BYTES_MAX {

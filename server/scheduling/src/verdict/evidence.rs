@@ -105,7 +105,7 @@ pub(super) struct TopicEvidence {
     pub blocking_dead_letters: u64,
 }
 
-/// Triggers that are due from `from` up to and including `to`.
+/// A *cell*: the number of triggers that are due from `from` up to and including `to`, in Unix milliseconds.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(super) struct DueCell {
     #[prost(uint64, tag = "1")]
@@ -278,6 +278,7 @@ fn read_topic_evidence(
             evidence.running += in_flight;
             // Without a status, the dispatcher has finished this work since the snapshot.
             let Some(status) = status.filter(|_| due > in_flight) else { continue };
+            // A *ready* row is one that the dispatcher has in memory, waiting for an executor.
             let oldest = match status.oldest_ready {
                 Some(ready) => Some(ready.due.as_millis()),
                 None => oldest_waiting_due_from_rows(rows, lane, in_flight, now)?,

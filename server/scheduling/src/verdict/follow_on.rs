@@ -50,6 +50,7 @@ pub(super) fn estimate_triggers_per_gift(
         limit: SAMPLED_GIFTS,
         ..ListQuery::default()
     };
+    // The sample is the first page of the list, so there is no cursor.
     let sample = read::list(rows, &query, None)?.items;
     let sample_weight = 1.0 / sample.len() as f64;
     for view in sample {
@@ -57,6 +58,7 @@ pub(super) fn estimate_triggers_per_gift(
         let Some(gift) = gift::get(rows, &topic.namespace, &work.gift)? else { continue };
         let notification_topic =
             gift.sender().notification_channels().first().map_or("", |channel| channel.notification_topic());
+        // The product's `topic` receives the events of its gifts. An empty name means that there is no such trigger.
         for name in [notification_topic, &gift.product().topic].into_iter().filter(|name| !name.is_empty()) {
             *triggers_per_gift.entry(name.to_owned()).or_default() += sample_weight;
         }

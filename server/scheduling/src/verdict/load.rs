@@ -54,7 +54,7 @@ pub(super) struct TopicLoad {
     pub has_uncounted_series: bool,
     /// Its work is in several lanes, so that later work may overtake earlier work.
     pub has_several_lanes: bool,
-    /// Sent gifts create some of its work.
+    /// Some of its triggers are created when gifts are sent, such as notifications.
     pub has_gift_follow_on_work: bool,
     pub running: u64,
     pub due_undispatched: u64,

@@ -15,7 +15,7 @@
 //! take ten minutes even in the best case, which is a problem. Without a limit, but with executors whose speed has not
 //! been measured, it is a doubt. Pauses, missing executors, failures and blocked triggers are findings too.
 //!
-//! A *cell* counts the triggers that are due in one span of time. A *peak* is a run of unusually busy minutes.
+//! A *cell* counts the triggers that are due in one span of time. A *peak* is a sequence of unusually busy minutes.
 //!
 //! # Modules, in the order of the calculation
 //!
@@ -53,7 +53,7 @@ use load::ClusterEvidence;
 
 /// How far ahead the verdict looks.
 const LOOKAHEAD_MS: u64 = 86_400_000;
-/// The work of a partition that takes longer to respond is unknown.
+/// The time that a partition has to respond. After it, the partition's work counts as unknown.
 const PARTITION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Lets the other nodes send the queries of this module.
@@ -72,7 +72,7 @@ impl AnyNodeHandler<v1::GetVerdictRequest> for TopicHandler {
     }
 }
 
-/// Returns the verdict on one namespace, or on all.
+/// Returns the verdict on one namespace, or on all if `namespace` is `*`.
 async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> Result<v1::GetVerdictResponse, Error> {
     let call = CallContext::with_timeout(PARTITION_TIMEOUT.min(call.time_left() / 2));
     let query = EvidenceQuery { namespace: namespace.to_owned() };
@@ -81,8 +81,8 @@ async fn calculate_verdict(node: &Node, namespace: &str, call: CallContext) -> R
         node.partitions().iter().map(|partition| node.query_partition(partition, &query, call)).collect();
     let (parts, recent_activity) =
         tokio::join!(futures::future::join_all(queries), activity::recent_by_topic(node, namespace, call));
-    // A leader counts as new during a grace period in which executors reconnect. That period never ends while a virtual
-    // clock stands still, so ignore it.
+    // A leader counts as new during a grace period in which executors reconnect. A virtual clock, which replaces the
+    // wall clock in tests, may stand still. That period would then never end, so ignore it.
     let end_virtual_grace = |part: PartitionEvidence| PartitionEvidence {
         has_new_leader: part.has_new_leader && !node.clock().is_virtual(),
         ..part

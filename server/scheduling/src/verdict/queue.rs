@@ -1,9 +1,9 @@
 //! The arithmetic of a queue: how late work is dispatched if it must go through a bottleneck, where it also waits for
 //! earlier work.
 //!
-//! A *cell* ([`DueSpanCounts`]) counts the triggers that are due in one span of time, with both ends included: the
-//! *certain* ones, and the *possible* ones that may come in addition. Each trigger keeps the bottleneck busy for
-//! `ms_per_trigger`. With 10 ms per trigger:
+//! A *cell* ([`DueCell`]) counts the triggers that are due in the span of time `from..=to`: the *certain* ones, and the
+//! *possible* ones that may come in addition. All times are in milliseconds. A *slot* is the bottleneck's capacity for
+//! one trigger at a time. Each trigger keeps the bottleneck busy for `ms_per_trigger`. With 10 ms per trigger:
 //!
 //! ```text
 //! due at   triggers   busy until   the last one waits about
@@ -105,6 +105,7 @@ pub(super) fn worst_case_missed_targets(
     cells.sort_by_key(|(_, cell)| cell.from);
     let mut queue = UnfinishedWork { busy_until: now as f64, ..UnfinishedWork::default() };
     for flow in flows.iter().filter(|flow| flow.running > 0) {
+        // Running triggers occupy slots, but have passed the bottleneck, so their `work_ms` is 0.
         queue.push(now as f64 + flow.bottleneck.run_ms, flow.running, 0.0, flow.bottleneck.run_ms);
     }
     // The flows that have waited since the queue was last certain to be empty, each with the first due time and the

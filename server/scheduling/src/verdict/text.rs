@@ -8,6 +8,7 @@ use proto::v1::{Finding, FindingKind as Kind};
 pub(super) fn describe_finding(finding: &Finding, is_problem: bool) -> String {
     let Finding { namespace, topic, count, error, .. } = finding;
     let work = format!("{count} trigger{}", if *count == 1 { "" } else { "s" });
+    // `at` is the due time of the first affected work, and `target` is the lateness that the topic allows.
     let at = finding.at.map(|at| prost_types::Timestamp { nanos: 0, ..at }.to_string()).unwrap_or_default();
     let late_by = format_duration(finding.late_by);
     let target = format_duration(finding.target);

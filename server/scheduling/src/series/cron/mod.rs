@@ -38,7 +38,7 @@ pub enum Dialect {
 pub struct Cron {
     pattern: Pattern,
     dialect: Dialect,
-    /// The fields, without quotes or other text around them.
+    /// The rule's fields, without quotes or other text around them.
     rule: String,
     /// Whether the caller named no dialect.
     is_dialect_inferred: bool,
@@ -47,8 +47,8 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Parses a rule. Without a dialect, five fields are UNIX, and more must have only one meaning. The error is a
-    /// message for the caller.
+    /// Parses a rule. Without a dialect, five fields are UNIX and seven are QUARTZ, and six are rejected if SPRING and
+    /// QUARTZ give them different meanings. The error is a message for the caller.
     pub fn parse(text: &str, dialect: Option<Dialect>) -> Result<Cron, String> {
         let (rule, implied) = pasted::extract_fields(text)?;
         if let (Some(requested), Some(implied)) = (dialect, implied)
@@ -80,7 +80,7 @@ impl Cron {
         self.pattern.matches(day)
     }
 
-    /// Returns the times of a matching day, in order.
+    /// Returns the times of a matching day, earliest first.
     pub fn times(&self) -> Vec<Time> {
         self.pattern.times_of_day().collect()
     }
@@ -126,10 +126,10 @@ impl Cron {
         warnings
     }
 
-    /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is
-    /// stored without a dialect, so that putting a series of that release again changes nothing.
+    /// Returns whether release 0.2.0, which has no dialects, gives the same text the same dates. Such a rule is stored
+    /// without a dialect, so that repeating the `PutSeries` call for a series of that release changes nothing.
     pub fn means_same_in_release_0_2(&self) -> bool {
-        // Apart from UNIX rules, that release accepts only macros, and they mean the same in SPRING.
+        // Apart from UNIX rules, that release accepts only macros such as `@daily`, and they mean the same in SPRING.
         self.has_only_fields && unix::is_valid_in_release_0_2(&self.rule)
     }
 }

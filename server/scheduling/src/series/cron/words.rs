@@ -71,6 +71,7 @@ fn describe_years(years: &Values) -> String {
 fn describe_days(pattern: &Pattern) -> Option<String> {
     let has_all_days = (1..=31).all(|day| pattern.days.contains(&MonthDay::Number(day)));
     let has_all_weekdays = (1..=7).all(|weekday| pattern.weekdays.contains(&WeekDay::Every(weekday)));
+    // With `matches_day_or_weekday`, a date needs to match only one of the two fields. Otherwise it must match both.
     Some(match (has_all_days, has_all_weekdays, pattern.matches_day_or_weekday) {
         (true, true, _) | (true, _, true) | (_, true, true) => return None,
         (true, false, false) => format!("on {}", describe_weekdays(pattern, "and")),

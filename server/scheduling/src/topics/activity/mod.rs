@@ -91,6 +91,7 @@ impl AnyNodeHandler<v1::GetTopicActivityRequest> for TopicHandler {
         let mut errors: Vec<ErrorCount> = errors.into_values().flatten().collect();
         errors.sort_by_key(|error| Reverse((error.count, error.last_ms)));
         Ok(v1::GetTopicActivityResponse {
+            // In this response, a step is one interval of the time series, and `step` is its length.
             steps: minutes
                 .iter()
                 .map(minute_to_proto)
@@ -134,6 +135,8 @@ fn error_to_proto(
     }
 }
 
+/// Adds an executor's counts from some partitions to its total. `outstanding` counts the triggers that it holds, and
+/// `polls` is true if it polls instead of holding a stream.
 fn add_executor(executors: &mut BTreeMap<String, v1::TopicExecutor>, part: v1::TopicExecutor) {
     let add = |sum: &mut v1::TopicExecutor| {
         sum.outstanding += part.outstanding;

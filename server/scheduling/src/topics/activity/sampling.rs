@@ -67,7 +67,8 @@ pub(super) async fn ask_dispatcher<T>(
     tokio::time::timeout(DISPATCHER_TIMEOUT, response).await.ok().flatten()
 }
 
-/// Records the waiting triggers of a partition that this node leads. Idle topics cost no read.
+/// Records, for each topic of a partition, the number of triggers that are due and not in flight. Idle topics cost no
+/// read. Returns `None` if it takes no sample, for example because this node does not lead the partition.
 async fn sample_waiting(partition: &Partition, topics_to_sample: &mut BTreeSet<TopicId>, now: Timestamp) -> Option<()> {
     // The topics whose triggers are in flight or have become due, each with its number in flight.
     let in_flight = ask_dispatcher(partition, ActivityRequest::TakeDueTopics).await?;
