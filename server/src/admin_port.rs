@@ -24,7 +24,8 @@ struct PageState {
 /// - `/metrics`: the metrics for Prometheus.
 /// - `/healthz`: succeeds while the process runs.
 /// - `/readyz`: succeeds if the node is fit and not drained, every partition has a leader, and its replicas have caught
-///   up. Otherwise it returns 503 with the reasons.
+///   up. If nodes store only some partitions, it keeps succeeding as long as the node can serve any partition.
+///   Otherwise it returns 503 with the reasons.
 /// - `/canaryz`: succeeds if no canary is overdue as far as this node knows. Otherwise it returns 503 with the
 ///   partitions. It is for monitoring, not for orchestrators, because neither a restart nor another node would help.
 pub async fn serve(node: Node, listener: TcpListener, metrics: PrometheusHandle, closing: CancellationToken) {

@@ -35,6 +35,7 @@ pub(crate) fn router(
         replica_mover: ReplicaMover::new(node, &scheduling.calls()),
     };
     let calls = [scheduling.calls(), commerce.calls(), admin.calls()].concat();
+    // Every call passes the gateway, which has the handlers, the users' rate limits and the audit log.
     let gateway = Gateway::new(node.clone(), commerce.authentication_lookups(), calls);
 
     // The health service needs no API key, so its requests get a small size limit.

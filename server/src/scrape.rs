@@ -107,7 +107,7 @@ fn write_dead_letters(page: &mut MetricsPage, leader_replicas: &[Replica]) {
     });
 }
 
-/// Writes the current metric for each partition that has a value.
+/// Adds a sample to the metric that was begun last, for each partition that has a value.
 fn write_by_partition(page: &mut MetricsPage, replicas: &[Replica], value_of: fn(&Replica) -> Option<f64>) {
     for partition in replicas {
         if let Some(value) = value_of(partition) {
@@ -116,7 +116,7 @@ fn write_by_partition(page: &mut MetricsPage, replicas: &[Replica], value_of: fn
     }
 }
 
-/// Writes the metrics of the process. The recorder has only integer counters, which would round the CPU time.
+/// Writes the metrics of the process. The metrics recorder has only integer counters, which would round the CPU time.
 fn write_process(page: &mut MetricsPage, node: &Node) {
     page.begin_gauge(metrics::BUILD_INFO, "Always 1, with the version of Bosingak as a label. Labels: version.");
     page.add_sample(&[("version", env!("CARGO_PKG_VERSION").into())], 1.0);

@@ -1,4 +1,4 @@
-//! The signals of `bosingakd`: SIGINT and SIGTERM stop it, and SIGHUP reloads files.
+//! The signals of `bosingakd`: SIGINT and SIGTERM stop it, and SIGHUP reloads files, such as certificates and API keys.
 
 use std::io::{self, IsTerminal};
 

@@ -91,6 +91,7 @@ impl Server {
 
         let port_tasks = TaskGroup::default();
         let background_tasks = TaskGroup::default();
+        // The scrub task makes the call `Forecast`, to avoid peaks of due work.
         let scrub = vec![admin::scrub::background_task(&node, &scheduling.calls())];
         for task in [tasks::background_tasks(&node), scheduling.background_tasks(), commerce.background_tasks(), scrub]
             .into_iter()
@@ -159,6 +160,7 @@ impl Server {
     /// the calls may each take up to `shutdown.grace`, but neither waits for nodes that are down or stopping too.
     pub async fn shutdown(self) {
         let grace = self.node.config().shutdown_grace;
+        // From now on, load balancers send calls to other nodes.
         self.node.lifecycle().announce_shutdown();
         tracing::info!("stopping: transferring leadership");
         let is_only_member = self.node.raft().members().len() <= 1;

@@ -15,7 +15,7 @@ use super::cluster::membership_change_error;
 impl AdminHandler {
     /// Rejects a node that cannot become a member. If it is one already, it gets the addresses in `member`.
     pub(super) async fn check_candidate_and_update_addresses(&self, member: &Member) -> Result<(), Error> {
-        // `peer_endpoint` is the address for other nodes, and `endpoint` is the address for clients.
+        // `peer_endpoint` is the address for other nodes. The request calls the address for clients `endpoint`.
         let Member { node, peer_endpoint, .. } = member;
         let existing = self.find_member(*node).ok();
         let has_new_peer_address = existing.as_ref().is_some_and(|existing| existing.peer_endpoint != *peer_endpoint);
@@ -104,6 +104,7 @@ impl AdminHandler {
     /// Writes the addresses into every group, even if they seem unchanged: an earlier call may have been interrupted.
     async fn correct_addresses(&self, member: &Member) -> Result<(), Error> {
         self.node.raft().change_member_address(member.clone()).await.map_err(|error| match error {
+            // The member itself announces other addresses than those in the request.
             ChangeError::Permanent(reason) => wrong_state_error(
                 0,
                 format!(

@@ -13,7 +13,7 @@ use scheduler::read::{self, TopicCounts};
 use scheduler::record::Topic;
 use scheduler::store::{Read, StoreError};
 
-/// How long to wait for an apply to end. After that the rows are counted without the wheel.
+/// The wheel cannot be read while an entry is applied. After waiting this long, the rows are counted without it.
 const WHEEL_TIMEOUT: Duration = Duration::from_millis(300);
 const FIRST_ATTEMPT_CLASSES: [Class; 3] = [Class::High, Class::Normal, Class::Low];
 

@@ -80,6 +80,7 @@ fn status(node: &Node, service: &str) -> ServingStatus {
             // A node wants calls unless it is drained or shutting down.
             Some(can_deliver && node.wants_calls() && node.fitness().is_fit())
         }
+        // For the other services, the node is available if load balancers should send calls to it.
         name if protojson::DESCRIPTOR_POOL.get_service_by_name(name).is_some() => Some(node.is_available()),
         name => canary_health(node, name),
     };
@@ -90,8 +91,8 @@ fn status(node: &Node, service: &str) -> ServingStatus {
     }
 }
 
-/// Returns whether the canaries are on time. Their service name is their topic for all partitions, or the topic with
-/// the suffix `.N` for partition N. Returns `None` for any other name, or if canaries are off.
+/// Returns whether the canaries are on time. If the service name is the canaries' topic, this checks all partitions;
+/// with the suffix `.N`, only partition N. Returns `None` for any other name, or if canaries are off.
 ///
 /// They have separate names because an overdue canary should alert an operator, not restart the process or redirect
 /// clients.

@@ -9,7 +9,7 @@ use rpc::http::{HttpState, Problem};
 
 use super::AdminHandler;
 
-/// Advances a virtual clock.
+/// Advances a virtual clock, which is used for tests.
 pub(crate) async fn advance_clock(
     State(api): State<HttpState<AdminHandler>>,
     audit: RequestAudit,

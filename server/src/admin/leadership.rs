@@ -1,8 +1,9 @@
 //! The operator's calls that move leaders: transfer, unpin and drain.
 //!
 //! The balancer spreads leaders over the nodes. A transfer **pins** the leader to its new node, so that the balancer
-//! does not move it back. A **drained** node gives up the partitions that it leads, usually before it is stopped. The
-//! **survey** is the set of health reports of all nodes. Errors that concern a whole node name partition 0.
+//! does not move it back. A **drained** node gives up the partitions that it leads, usually before it is stopped.
+//!
+//! Errors that concern a whole node name partition 0. In responses, node 0 stands for no node.
 
 use std::time::Duration;
 
@@ -194,7 +195,8 @@ impl AdminHandler {
         ))
     }
 
-    /// Rejects a request about a node that does not answer. Clients do not retry this error.
+    /// Rejects a request about a node that does not answer, with the message "so it cannot `action`". Clients do not
+    /// retry this error.
     async fn check_reachable(&self, partition: u32, node: u64, action: &str, timeout: Duration) -> Result<(), Error> {
         if report::responds_within(&self.node, node, timeout).await {
             return Ok(());

@@ -68,7 +68,6 @@ impl Query for BacklogQuery {
     type Response = u64;
 
     async fn run(&self, replica: &Replica) -> Result<u64, Error> {
-        // The wheel counts only the triggers that are not due yet.
         let wheel =
             replica.read_wheel_with_snapshot(|wheel| wheel.pending_by_lane().iter().collect::<BTreeMap<LaneId, u64>>());
         let (not_due, topics, snapshot) = wheel.await?;

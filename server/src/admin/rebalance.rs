@@ -3,8 +3,8 @@
 //! No plan is stored. Each call plans from the groups' members and the nodes' zones, and makes at most one move. The
 //! leader of partition 0 answers all such calls, so that callers share one move instead of starting several.
 //!
-//! Two things can stop a plan. An **objection** is a peak of triggers, and `force` overrides it. An **obstacle** is a
-//! target node that is unhealthy or lacks room.
+//! Two things can stop a plan. An **objection** is a peak of load (many triggers that are due soon, or a large
+//! backlog), and `force` overrides it. An **obstacle** is a target node that is unhealthy or lacks room.
 //!
 //! In requests, `without` is the node that is being removed, or 0, and `repair_only` creates only the missing replicas.
 //! Errors that concern the whole cluster name partition 0.
@@ -124,7 +124,8 @@ impl LeaderHandler<v1::RebalanceRequest> for AdminHandler {
             self.plan_rebalance(v1::PlanRebalanceRequest { replicas, without, repair_only }, context.call).await?;
         let changes_replica_count = self.node.cluster().layout.replicas_per_partition() != Some(plan.replica_count);
         if running_move.is_none() || changes_replica_count {
-            // A move that failed between two calls must not start again unnoticed.
+            // A move that failed between two calls must not start again unnoticed, if no amount of retrying can make it
+            // succeed.
             if let Some((failed_move, error)) = state.take_failure()
                 && !error.may_retry(node::wire::RetryHorizon::Indefinitely)
                 && plan.moves.first() == Some(&failed_move)

@@ -22,7 +22,8 @@ impl AnyNodeHandler<SkipEntryRequest> for AdminHandler {
             FromHex::from_hex(input::text::fold_lookalikes_and_trim(&message.digest)).ok().map(u32::from_be_bytes);
         let digest =
             digest.ok_or_else(|| Error::invalid("digest", "expected 8 hexadecimal digits, as in the alarm"))?;
-        // `without` lists the members that are permanently lost, and need not respond.
+        // `without` lists the members that are permanently lost, and need not respond. `nodes` are the members that
+        // will skip the entry.
         let reason = match self.node.raft().skip_entry(partition, message.index, digest, &message.without).await {
             Ok(nodes) => return Ok(SkipEntryResponse { nodes }),
             Err(ChangeError::UnknownNode(node)) => return Err(Error::UnknownNode { node }),

@@ -11,8 +11,8 @@
 //! 4. release   steps go on; if a leader has changed since 1, the attempt is repeated
 //! ```
 //!
-//! The node reaches the leaders with forwarded calls, because a hold has to wait, and requests on the peers' control
-//! connection must not.
+//! The node reaches the leaders with the forwarded call `FencePartition`, because a hold has to wait, and requests on
+//! the peers' control connection must not.
 
 use std::time::{Duration, Instant};
 
@@ -68,8 +68,8 @@ async fn hold_steps_and_take_checkpoints(handler: &AdminHandler, hold_id: u64) -
     let held =
         join_all(others.iter().map(|partition| send_fence_request(handler, partition, Action::Hold, hold_id))).await;
     held.into_iter().try_for_each(|held| held.map(drop))?;
-    // Get each leader's applied index. A replica that has reached it has the cause of every step in the other
-    // checkpoints.
+    // Get each leader's applied index, with a request that has no action and no hold id. A replica that has reached
+    // that index has the cause of every step in the other checkpoints.
     let indexes =
         try_join_all(partitions.iter().map(|partition| send_fence_request(handler, partition, Action::Unspecified, 0)))
             .await?;

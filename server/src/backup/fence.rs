@@ -1,6 +1,7 @@
-//! FencePartition, the leaders' part in a backup. Between `Hold` and `Release`, a leader pauses incoming
+//! The call `FencePartition`, the leaders' part in a backup. Between `Hold` and `Release`, a leader pauses incoming
 //! cross-partition steps, so that the checkpoints of all partitions are consistent. The request's `hold` is a random id
-//! that pairs the two calls. Every response has the leader's applied index.
+//! that pairs the two calls. A request without an action only commits an entry. Every response has the leader's applied
+//! index.
 
 use domain::recovery::Command;
 use node::call::CallContext;
@@ -25,6 +26,7 @@ impl AnyNodeHandler<FencePartitionRequest> for AdminHandler {
         }
         let current_term = || partition.raft_group().watch_leadership().borrow().term;
         if message.action() == Action::Release {
+            // `None` if the hold has already ended.
             let term_of_hold = self.step_fences.release(number, message.hold);
             partition.read_barrier().await?;
             if term_of_hold != Some(current_term()) {

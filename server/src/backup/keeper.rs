@@ -1,4 +1,5 @@
-//! The replicas' part in a backup: they take checkpoints, and keep them until the coordinating node has read them.
+//! The replicas' part in a backup: they take checkpoints (point-in-time copies of their RocksDB files), and keep them
+//! until the coordinating node has read them.
 
 use std::collections::HashMap;
 use std::fs;

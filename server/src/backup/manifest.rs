@@ -35,7 +35,7 @@ pub(crate) struct Manifest {
     pub files: Vec<BackupFile>,
 }
 
-/// The last entry of a partition.
+/// The last log entry of a partition that the backup includes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct PartitionLastEntry {
     pub index: u64,

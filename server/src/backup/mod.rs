@@ -54,7 +54,8 @@ impl LeaderHandler<RecordBackupRequest> for AdminHandler {
     }
 }
 
-/// Commits a command. As one of the node's own commands, it is accepted even while free disk space is low.
+/// Commits a command that changes a partition's stored state of backups and restores. As one of the node's own
+/// commands, it is accepted even while free disk space is low.
 async fn commit_recovery_command(partition: &Partition, command: Command) -> Result<(), Error> {
     let proposal = partition
         .proposer()

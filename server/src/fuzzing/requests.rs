@@ -112,7 +112,7 @@ pub(super) fn fuzz_writes(input: &[u8]) -> bool {
                 let Some(held) = accepted_value(convert::parse_lease(lease, "held[0]")) else { return false };
                 let round_trip =
                     convert::parse_lease(convert::lease_to_proto(held.clone()), "").expect("what was accepted");
-                // Responses have no progress.
+                // A lease in a response does not carry the job's progress.
                 assert_eq!(round_trip, scheduler::dispatcher::ExecutorLeaseRef { progress: None, ..held });
                 true
             });
@@ -198,6 +198,7 @@ pub(super) fn fuzz_reads(input: &[u8]) -> bool {
             // The eight zero bytes are the report's wall time.
             let Ok(report) = ClockReport::from_bytes(&[&[0; 8][..], bytes].concat()) else { return false };
             assert!(report.canary_ages.iter().all(|(_, age)| age.as_millis() <= u32::MAX.into()));
+            // The rest has eight bytes for each partition: its number, and the age of its last canary.
             report.canary_ages.len() == bytes.len() / 8
         }
     }

@@ -22,6 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Deserialize, Serialize)]
 struct FirstLayout {
+    /// The number of replicas of each partition.
     replicas: u32,
     /// The node ids of the voters, by partition.
     voters: Vec<Vec<u64>>,

@@ -94,6 +94,7 @@ pub(super) fn merge_topics_into_partition_zero(replicas: &mut [RestoredReplica])
 pub(super) fn merge_calendars_into_partition_zero(replicas: &mut [RestoredReplica]) -> Result<(), Error> {
     let Some((partition_zero, others)) = replicas.split_first_mut() else { return Ok(()) };
     for replica in others {
+        // Only the keys are needed: the namespaces that have ever had a calendar.
         for namespace in calendar::change_counts_by_namespace(&replica.rows())?.into_keys() {
             for copy in calendar::list_including_deleted(&replica.rows(), &namespace)? {
                 if copy.version > calendar::get_or_empty(&partition_zero.rows(), &namespace, &copy.id)?.version {

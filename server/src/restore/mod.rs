@@ -49,8 +49,8 @@ const ENTRIES_PER_SECOND_MAX: u64 = 100_000;
 pub struct Options {
     /// The number of partitions of the new cluster: that of the source, times a power of two. `None` keeps the number.
     pub partitions: Option<u32>,
-    /// The source has every write of the old cluster. Sessions and sales stay open, and no gift is marked as possibly
-    /// sent.
+    /// The source has every write of the old cluster. Login sessions and sales stay open, and no gift is marked as
+    /// possibly sent.
     pub planned: bool,
     /// The old gift key is not required. Gifts whose secret URLs are lost with it are sent anew or listed for manual
     /// review.
@@ -187,6 +187,7 @@ pub fn restore(from: &[PathBuf], config: &Config, options: Options, now: Timesta
         if planned {
             planned::keep_login_sessions(replica, epoch)?;
         }
+        // The new log continues after the index in the second argument.
         replica.begin_epoch(epoch, epoch * ENTRIES_PER_SECOND_MAX)?;
     }
     let old_feature_levels = replicas.iter().map(RestoredReplica::feature_level).collect::<Result<Vec<_>, _>>()?;

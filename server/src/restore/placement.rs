@@ -23,14 +23,14 @@ const RESTORE_TIME_AGE_MAX: Delay = Delay::from_secs(24 * 3_600);
 pub struct PlacementOptions {
     /// The time of the restore. The old cluster must have stopped before it.
     pub time: Timestamp,
-    /// The zone of each node. Empty if the nodes have no zones.
+    /// The availability zone of each node, by node id. Empty if the nodes have no zones.
     pub zones: Vec<(u64, String)>,
 }
 
 impl PlacementOptions {
     /// Returns the layout that a bootstrap with this configuration would choose.
     ///
-    /// The two flags only go into the fingerprint. `planned` means that the source has every write of the old cluster.
+    /// The two flags only go into the layout's fingerprint, the hash by which the nodes compare their restores.
     pub(super) fn layout(
         &self,
         config: &Config,

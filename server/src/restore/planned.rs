@@ -1,4 +1,5 @@
-//! `restore --planned`: the operator has stopped the old cluster on purpose, so the source lacks none of its writes.
+//! `restore --planned`: the operator has stopped the old cluster on purpose, so the backup or the data directories from
+//! which it is restored lack none of its writes.
 
 use std::ops::ControlFlow;
 

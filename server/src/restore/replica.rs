@@ -77,7 +77,7 @@ impl RestoredReplica {
         Ok(scheduler::read::meta(&self.rows())?.feature_level)
     }
 
-    /// Sets the cluster epoch, the number that grows with each restore. The next entry follows `index`.
+    /// Sets the cluster epoch. The next entry gets a log index above `index`.
     pub fn begin_epoch(&mut self, epoch: u64, index: u64) -> Result<(), Error> {
         if self.is_read_only {
             return Ok(());

@@ -35,7 +35,7 @@ pub struct Report {
 /// This node's part of a restore with `--placed`, in which each node restores only its own partitions.
 #[derive(Debug, Serialize)]
 struct PlacementReport {
-    /// The same on all nodes that can form a cluster.
+    /// A hash of everything that determines the restored rows. Only nodes with the same one can form a cluster.
     fingerprint: String,
     /// The partitions of which this node has a replica.
     partitions: Vec<u32>,

@@ -1,7 +1,7 @@
-//! Verifies what `--from` names, and picks the source of each partition.
+//! Verifies the directories that a restore's `--from` names, and picks the source of each partition.
 //!
-//! A **survivor** is the data directory of a node of the old cluster. The **epoch** is a number that grows with each
-//! restore, so copies with different epochs are from different clusters.
+//! A **survivor** is the data directory of a node of the old cluster. Copies with different cluster epochs count as
+//! copies of different clusters.
 
 use std::path::{Path, PathBuf};
 

@@ -54,6 +54,7 @@ pub(super) fn divide(
                 batch: Batch::default(),
             });
         }
+        // This divides all rows, both the scheduler's and those of the businesses.
         domain::split::divide_rows(&parent.rows(), &mut split)
             .map_err(|error| Error::Failed(format!("cannot split partition {number}: {}", error.0)))?;
         let (store, applied_index) = parent.into_store_and_applied_index();

@@ -104,7 +104,8 @@ fn may_lack_change(replica: &RestoredReplica, at_ms: u64) -> bool {
     at_ms + SKEW_MAX_MS >= replica.watermark().as_millis() && at_ms >= replica.epoch() * 1_000
 }
 
-/// Returns the missing side and its amount. Debits and refunds in flight are no difference, because they are repeated.
+/// Returns the missing side and its amount, given the wallet's record of the debit and the order's payment. Debits and
+/// refunds in flight are no difference, because they are repeated.
 fn missing_side(debit: Option<&Movement>, payment: Option<&Payment>) -> Option<(MissingSide, u64)> {
     let granted_refund_won = |payment: &Payment| payment.refunded_won() + payment.total_owed_refund_won();
     let (kind, won) = match (debit, payment) {

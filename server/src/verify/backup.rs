@@ -1,4 +1,4 @@
-//! Verifies a backup: its manifest, the hash of every file, the rows, and the account totals.
+//! Verifies a backup: its manifest, the hash of every file, the rows, and the totals of the payment ledger's accounts.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader};

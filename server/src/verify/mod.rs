@@ -116,6 +116,7 @@ fn check_partition(partition: &PartitionRows<'_>) -> PartitionCheck {
         Ok(summary) => (summary, None),
         Err(error) => (Summary::default(), Some(error.to_string())),
     };
+    // The scheduler's meta row and Raft each store an applied index. The scheduler's must not be ahead.
     if summary.applied_index > partition.applied_index {
         summary.problems += 1;
         record_problem(Problem {

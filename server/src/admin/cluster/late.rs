@@ -17,7 +17,7 @@ const LIMIT_MAX: u32 = 10_000;
 /// How long to wait for another node's list of late triggers.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Lists the late triggers of the given node, or of all nodes if it is 0.
+/// Lists the late triggers of the given node, or of all nodes if it is 0. The unused argument is the namespace.
 impl AnyNodeHandler<v1::ListLateRequest> for AdminHandler {
     async fn handle_on_any_node(
         &self,

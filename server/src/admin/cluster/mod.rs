@@ -43,6 +43,7 @@ impl ClusterService for AdminHandler {
             client_endpoint: message.endpoint,
             peer_endpoint: message.peer_endpoint,
         };
+        // If the node is a member already, this updates its addresses.
         self.check_candidate_and_update_addresses(&member).await?;
         if self.node.cluster().layout.replicas_per_partition().is_some() {
             self.run_membership_change(move |node| async move { node.raft().add_node_as_learner(member).await })
@@ -118,6 +119,7 @@ impl AnyNodeHandler<v1::AcceptClockRequest> for AdminHandler {
         if let Some(response) = self.node.forward_unless_leader(partition, &message, call).await? {
             return Ok(response);
         }
+        // The partition's time follows this node's clock from now on, even if no majority of clocks agrees with it.
         let accepted_time = partition.accept_own_clock()?;
         tracing::warn!(partition = partition.number(), accepted = %accepted_time, "an operator accepted this node's clock");
         Ok(v1::AcceptClockResponse { accepted: Some(wire::timestamp_to_proto(accepted_time)) })

@@ -1,4 +1,5 @@
-//! Completes a status with the partitions of which this node has no usable replica.
+//! Completes the response of `Status` with the partitions of which this node has no usable replica: it has none, or one
+//! that is still receiving its data or may have been removed.
 
 use std::collections::BTreeMap;
 

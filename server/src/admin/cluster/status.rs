@@ -1,7 +1,7 @@
 //! The status of the cluster and of its partitions.
 //!
 //! A node may not know every field of a partition's status. It lists the missing ones in `unknown`, so that a caller
-//! does not take them for zeros. The **survey** is the set of health reports of all nodes.
+//! does not take them for zeros.
 
 use node::call::CallContext;
 use node::cluster::fitness::UnfitCause;
@@ -245,6 +245,7 @@ fn partition_status(
         lag: report::entries_behind_by_node(&status),
         // The reason why the partition's time does not advance, or empty.
         clock_hold: partition.clock_alarm().unwrap_or_default(),
+        // The time since the newest completed canary was due.
         canary_age: partition.canary_age().map(|age| wire::delay_to_proto(Delay::from_millis(age.as_millis() as u64))),
         canary_overdue: partition.canary_age_if_overdue().is_some(),
         completed_total: counts.completed_total,

@@ -8,7 +8,7 @@ use scheduler::read::erasure;
 use scheduler::time::Timestamp;
 use scheduler::upgrade::LEVEL_0_4;
 
-/// The erased data on this node.
+/// The partitions that need a scrub on this node.
 #[derive(Default)]
 pub(super) struct PendingScrubs {
     pub partitions: Vec<UnscrubbedPartition>,
@@ -26,8 +26,8 @@ pub(super) struct UnscrubbedPartition {
 }
 
 impl PendingScrubs {
-    /// Reads the state of all partitions. `required_indexes` has the index that each replica must have applied, or is
-    /// empty.
+    /// Reads the state of all partitions. `required_indexes` has, by partition, the log index that this node's replica
+    /// must have applied. An empty list requires nothing.
     pub async fn read(node: &Node, required_indexes: Vec<u64>) -> PendingScrubs {
         let node = node.clone();
         let read = move || {

@@ -30,8 +30,8 @@ use super::pending::PendingScrubs;
 use crate::admin::peak;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// A leader keeps its log for ten minutes for a follower that is down. With less time left than this, a scrub is urgent
-/// and cannot wait for that.
+/// A leader keeps old log entries for ten minutes for a follower that is down. With less time than this left until an
+/// erasure's deadline, the scrub is urgent and does not wait for that follower.
 const URGENT_WITHIN: Delay = Delay::from_secs(15 * 60);
 /// The hours of the day, in Korean time, that are far enough from midnight.
 const LOW_LOAD_HOURS: Range<u64> = 2..23;
@@ -42,6 +42,7 @@ const AGE_TO_JOIN: u64 = 2;
 const AGE_TO_START: u64 = 4;
 const AGE_TO_IGNORE_PEAKS: u64 = 6;
 const AGE_TO_IGNORE_MIDNIGHT: u64 = 7;
+/// The age given to an erasure that [`ScrubControl::force_scrub_up_to`] covers, so that its scrub waits for nothing.
 const AGE_FORCED: u64 = u64::MAX;
 
 /// The state that the task shares with the queries about it.
@@ -70,7 +71,7 @@ impl ScrubControl {
     }
 }
 
-/// Returns `storage.erase_within`.
+/// Returns `storage.erase_within`, the time within which erased data must be gone from the disk.
 pub(super) fn erase_within(node: &Node) -> Delay {
     Delay::from_millis(node.config().erase_within.as_millis() as u64)
 }
@@ -123,6 +124,7 @@ impl ScrubTask {
         result
     }
 
+    /// Rewrites a partition's RocksDB files without the erased data, one key range at a time.
     async fn rewrite_tables(&self, partition: u32, oldest: Timestamp) -> Result<(), String> {
         self.wait_for_low_load(oldest).await;
         let raft = self.node.raft().clone();

@@ -1,4 +1,5 @@
-//! Calculates where replicas belong. The result depends only on the arguments, so every node gets the same.
+//! Calculates the *layout*: the nodes that vote in each partition. The result depends only on the arguments, so every
+//! node gets the same.
 //!
 //! The layout is a flow of minimum cost: each replica flows from its partition through a zone to a node. The result is
 //! optimal, so after any move of a plan the next plan is shorter. A caller can therefore keep no state, and plan again
@@ -59,8 +60,9 @@ impl Goal {
     }
 }
 
-/// Returns the best voters of each partition, sorted. `hosts` must be sorted by node. A node that is not among them
-/// loses its replicas, and a partition gets fewer than `replicas` only if there are too few hosts.
+/// Returns the best voters of each partition, sorted. `replicas` is the wanted number per partition, and a partition
+/// gets fewer only if there are too few hosts. `hosts` must be sorted by node. A node that is not among them loses its
+/// replicas.
 pub fn best_layout(hosts: &[Host], current_voters: &[Vec<u64>], replicas: u32, goal: Goal) -> Vec<Vec<u64>> {
     let costs = goal.costs();
     // With at most this many replicas in each zone, a majority survives the loss of any zone.
