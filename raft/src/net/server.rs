@@ -270,6 +270,7 @@ fn start_session<H: Host>(
 ) -> Result<Session, String> {
     let replica = host.replica(frame.group, frame.to)?;
     host.record_sender_durably(frame.from)?;
+    let permit = replica.try_acquire_session_permit()?;
     let contact = replica.leader_contact.clone();
     let lag = replica.lag.clone();
     let (requests, inbox) = mpsc::channel(SESSION_BACKLOG);
@@ -277,6 +278,7 @@ fn start_session<H: Host>(
     let out = out.clone();
     let stop = stop.clone();
     tokio::spawn(async move {
+        let _permit = permit;
         // Returns `true` if the session ended with a final reply or with its connection, and `false` if requests may be
         // left without a reply.
         let serve = async {

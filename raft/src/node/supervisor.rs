@@ -417,6 +417,46 @@ mod tests {
         node.shutdown().await;
     }
 
+    /// Fails if a stuck replica keeps every append that its leader sends again.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_stuck_core_takes_a_limited_number_of_sessions() {
+        let (node, member, _dir) = node().await;
+        let group = node.group(0).unwrap();
+        group.watch_leadership().wait_for(|l| l.we_lead).await.unwrap();
+        let replica = group.inner.running_replica().unwrap();
+        let links = links();
+        let link = links.get(member.node, &member.peer_endpoint, TrafficLane::Log);
+        let from = crate::types::replica_id(2, 1);
+        let to = replica.id;
+        let mut session = 0;
+        let mut append_in_new_session = || {
+            session += 1;
+            let request = openraft::raft::AppendEntriesRequest::<crate::types::TypeConfig> {
+                vote: crate::types::Vote::new_committed(0, from),
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: None,
+            };
+            let frame = Frame { from, to, session, body: Some(Body::Append(request.into())), ..Frame::default() };
+            Box::pin(link.send_and_wait(frame, LIMIT))
+        };
+
+        let (unblock, blocked) = std::sync::mpsc::channel::<()>();
+        replica.raft.external_request(move |_| _ = tokio::task::block_in_place(|| blocked.recv())).await.unwrap();
+        let appends = (0..=crate::replica::APPEND_SESSIONS_MAX).map(|_| append_in_new_session());
+        let (first_reply, _, waiting) = futures::future::select_all(appends).await;
+        assert!(matches!(first_reply.unwrap().body, Some(Body::Refusal(_))));
+
+        drop(unblock);
+        for reply in futures::future::join_all(waiting).await {
+            assert!(matches!(reply.unwrap().body, Some(Body::Appended(_))));
+        }
+        let recovery = async { while let Some(Body::Refusal(_)) = append_in_new_session().await.unwrap().body {} };
+        tokio::time::timeout(LIMIT, recovery).await.unwrap();
+        drop(replica);
+        node.shutdown().await;
+    }
+
     /// Fails if the server does not compare the cluster names.
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_peer_of_another_cluster_is_refused() {

@@ -56,6 +56,10 @@ pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) {
 /// The maximum number of control requests (heartbeats and votes) that wait for one core.
 const CONTROL_REQUESTS_MAX: usize = 32;
 
+/// The maximum number of streams of appends that wait for one core. After each timeout, a leader sends its entries
+/// again on a new stream, so a replica whose disk hangs would fill the memory with copies.
+pub(crate) const APPEND_SESSIONS_MAX: usize = 8;
+
 pub(crate) type Lease = raft_tuning::leadership::Lease<TypeConfig, StateMachineAdapter>;
 
 /// The parameters of [`RunningReplica::start`].
@@ -94,6 +98,8 @@ pub(crate) struct RunningReplica {
     pub(crate) lag: Arc<ReplicaLag>,
     /// Enforces [`CONTROL_REQUESTS_MAX`].
     control_permits: Arc<Semaphore>,
+    /// Enforces [`APPEND_SESSIONS_MAX`].
+    session_permits: Arc<Semaphore>,
     /// Whether it ran before, and was not created just now.
     is_reopened: bool,
     /// Whether it has applied the entry that made it a full member, or was one from the start.
@@ -184,6 +190,7 @@ impl RunningReplica {
             leader_contact: contact,
             lag: Arc::new(ReplicaLag::new(has_voted)),
             control_permits: Arc::new(Semaphore::new(CONTROL_REQUESTS_MAX)),
+            session_permits: Arc::new(Semaphore::new(APPEND_SESSIONS_MAX)),
             is_reopened: has_voted,
             is_filled: AtomicBool::new(is_filled),
             is_removed: AtomicBool::new(false),
@@ -325,6 +332,11 @@ impl RunningReplica {
     /// Returns the permit for a heartbeat or a vote to wait for the core. Fails if the core is stuck.
     pub(crate) fn try_acquire_control_permit(&self) -> Result<OwnedSemaphorePermit, &'static str> {
         self.control_permits.clone().try_acquire_owned().map_err(|_| "the replica has not answered earlier requests")
+    }
+
+    /// Returns the permit for a stream of appends. Fails if the core is stuck.
+    pub(crate) fn try_acquire_session_permit(&self) -> Result<OwnedSemaphorePermit, &'static str> {
+        self.session_permits.clone().try_acquire_owned().map_err(|_| "the replica has not answered earlier appends")
     }
 
     /// Handles a vote request.
