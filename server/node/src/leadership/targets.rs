@@ -22,6 +22,8 @@ fn specific_target(topic: &str, settings: &TopicSettings) -> Option<Delay> {
         // `bosingak.internal` has the state changes of businesses that the node runs itself.
         "payment.refund" | "payment.refund-part" | "bosingak.internal" => Delay::from_secs(600),
         domain::series::TIMER_TOPIC | ALERT_TOPIC => Delay::from_secs(60),
+        // Every sent gift is checked at its provider, which limits the rate. After 150,000 gifts, that takes 7 minutes.
+        domain::triggers::GIFT_SEND_CHECK_TOPIC => Delay::from_secs(3_600),
         _ if topic.starts_with("gift.") || topic.starts_with("notify.") => Delay::from_secs(60),
         _ => return None,
     })
@@ -93,5 +95,18 @@ impl LatenessTargets {
             // Count a miss only once: at the first delivery after the target has passed.
             _ => (delivery.previous_delivery_time.unwrap_or(due)..now).contains(&due.after(target)),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_checks_after_a_large_midnight_may_take_longer_than_its_gifts() {
+        let target = |topic| lateness_target(topic, &TopicSettings::default(), Duration::from_secs(1));
+        assert_eq!(target("gift.send"), Delay::from_secs(60));
+        // SOLAPI's default limit allows about 350 checks a second.
+        assert!(target("gift.find") > Delay::from_secs(1_000_000 / 350));
     }
 }
