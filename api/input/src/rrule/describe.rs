@@ -71,7 +71,7 @@ impl Rrule {
 
 /// Returns an ordinal such as `2nd`, `last` or `2nd last`.
 fn ordinal(number: i32) -> String {
-    let suffix = match (number % 10, number / 10) {
+    let suffix = match (number % 10, number / 10 % 10) {
         (1, 0 | 2..) => "st",
         (2, 0 | 2..) => "nd",
         (3, 0 | 2..) => "rd",

@@ -89,6 +89,10 @@ fn rejects_invalid_rules() {
 fn describes_rules() {
     for (text, description) in [
         ("RSCALE=DANGI;FREQ=YEARLY", "Every lunar year at 09:00, on the 15th day, in the 8th lunar month."),
+        (
+            "FREQ=YEARLY;BYDAY=FR,SA,SU;BYSETPOS=111",
+            "Every year at 09:00, on Friday, Saturday or Sunday, only the 111th of these days in each year.",
+        ),
         ("RSCALE=DANGI;FREQ=DAILY;BYMONTHDAY=1", "Every day at 09:00, on the 1st day of the lunar month."),
         (
             "FREQ=MONTHLY;BYDAY=SA,SU;BYSETPOS=1,-1",
